@@ -170,16 +170,11 @@ impl<'a> Sources<'a> {
 
 /// Returns the names that follow a keyword that defines an item. This is much quicker than parsing the text.
 fn defined_names(text: &str) -> BTreeSet<&str> {
-    let mut names = BTreeSet::new();
-    for line in text.lines() {
-        let is_qualifier = |word: &&str| word.starts_with("pub") || matches!(*word, "async" | "unsafe");
-        let mut words = line.trim_start().split(' ').skip_while(is_qualifier);
-        if let Some("fn" | "struct" | "enum" | "const" | "static" | "type") = words.next() {
-            // The name may follow further keywords, as in `const fn`.
-            names.extend(words.take(2).filter_map(|word| word.split(['(', '<', ':', ';']).next()));
-        }
-    }
-    names
+    let keywords = ["fn ", "struct ", "enum ", "const ", "static ", "mut ", "type "];
+    let after = keywords.into_iter().flat_map(|keyword| text.split(keyword).skip(1));
+    after
+        .filter_map(|rest| rest.trim_start().split([' ', '\r', '\n', '(', '<', ':', ';', '{', '=']).next())
+        .collect()
 }
 
 /// Returns the names and byte ranges of a file's items. A nested function belongs to the outer one.

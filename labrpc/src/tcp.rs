@@ -24,6 +24,7 @@ pub use client::{Connection, MAX_BACKOFF, Unreachable};
 pub use server::{Listener, Server, answer, serve, serve_sockets};
 
 use crate::LocalBoxFuture;
+use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -86,9 +87,17 @@ impl Connector for PlainConnector {
     }
 }
 
-/// Disables Nagle's algorithm, so that small messages are sent immediately. Each call waits for its reply, so there is
-/// nothing to batch.
-fn with_nodelay(socket: TcpStream) -> io::Result<TcpStream> {
+/// Prepares a socket for requests and responses.
+///
+/// Disables Nagle's algorithm, because each call waits for its reply, so there is nothing to batch. Enables TCP
+/// keepalive, because a machine that loses power or its network never closes its connections.
+///
+/// # Errors
+/// Returns an error if the socket has been closed.
+pub fn configure(socket: &TcpStream) -> io::Result<()> {
+    // With the usual 9 probes, the connection ends after two minutes of silence.
+    let keepalive =
+        TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
     socket.set_nodelay(true)?;
-    Ok(socket)
+    SockRef::from(socket).set_tcp_keepalive(&keepalive)
 }

@@ -168,15 +168,21 @@ impl Cluster {
             // Servers that did not respond last time are tried last.
             let mut nodes: Vec<_> = self.nodes().iter().collect();
             nodes.sort_by_key(|(address, _)| self.turns.is_unresponsive(address));
-            for (_, node) in nodes {
+            for (address, node) in nodes {
+                // It may close the connection while the request is on its way.
+                if self.turns.is_stopping(address) {
+                    reason = NodeError::Stopping;
+                    continue;
+                }
                 match timeout(until.saturating_duration_since(Instant::now()), question(node)).await {
                     Ok(Ok(Ok(answer))) => return Ok(answer),
-                    Ok(Ok(Err(
-                        why @ (NodeError::NoLeader
-                        | NodeError::Busy
-                        | NodeError::Removed
-                        | NodeError::Stopping),
-                    ))) => reason = why,
+                    Ok(Ok(Err(NodeError::Stopping))) => {
+                        self.turns.mark_stopping(address);
+                        reason = NodeError::Stopping;
+                    }
+                    Ok(Ok(Err(why @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed)))) => {
+                        reason = why
+                    }
                     Ok(Ok(Err(why))) => return Err(why),
                     // The request was never sent.
                     Ok(Err(RpcError::Send(_))) => {}

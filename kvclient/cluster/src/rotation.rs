@@ -10,26 +10,41 @@ use futures::StreamExt;
 use futures::future::pending;
 use futures::stream::FuturesUnordered;
 use labrpc::context;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long to wait for a response before probing the server's status, and also the timeout for that probe. A healthy
 /// server answers the probe immediately.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// How long a server that refuses requests because it is shutting down usually keeps its connections open, at most.
+const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
+
 /// The servers, and whether each failed to respond last time. Unresponsive servers are tried last.
 pub(crate) struct Rotation {
     pub(crate) nodes: Vec<(String, NodeClient)>,
     silent: Vec<Cell<bool>>,
+    /// When each address last reported that it is shutting down.
+    stopping: RefCell<BTreeMap<String, Instant>>,
 }
 
 impl Rotation {
     pub(crate) fn new(nodes: Vec<(String, NodeClient)>) -> Rotation {
         let silent = nodes.iter().map(|_| Cell::new(false)).collect();
-        Rotation { nodes, silent }
+        Rotation { nodes, silent, stopping: RefCell::default() }
+    }
+
+    pub(crate) fn mark_stopping(&self, address: &str) {
+        self.stopping.borrow_mut().insert(address.to_owned(), Instant::now());
+    }
+
+    /// Returns whether the server at this address has just reported that it is shutting down.
+    pub(crate) fn is_stopping(&self, address: &str) -> bool {
+        self.stopping.borrow().get(address).is_some_and(|since| since.elapsed() < SHUTDOWN_PERIOD)
     }
 
     /// Returns whether the server at this address failed to respond last time.

@@ -41,11 +41,18 @@ async fn join_queue(
     Ok(QueuePosition { key, created: revision })
 }
 
-/// Returns the first pair that matches a read, and the revision of the read.
-async fn first_pair(asking: &Requester, read: &Read) -> Result<(Option<Pair>, Revision), Failure> {
+impl QueuePosition {
+    /// Whether this is the position's pair. A key that was deleted and put again has lost its position.
+    fn is_held_by(&self, pair: &Pair) -> bool {
+        pair.key == self.key && pair.created == self.created
+    }
+}
+
+/// Returns the pairs that match a read, and the revision of the read.
+async fn read_pairs(asking: &Requester, read: &Read) -> Result<(Vec<Pair>, Revision), Failure> {
     let answer = asking.retry_forever(async || asking.find(read, Consistency::Strong).await).await?;
     let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
-    Ok((found.pairs.into_iter().next(), answer.revision))
+    Ok((found.pairs, answer.revision))
 }
 
 /// Waits until the key changes after the given revision, giving up after a few seconds.
@@ -67,15 +74,16 @@ async fn wait_for_turn(
 ) -> Result<(), Failure> {
     let end = patience.map(|patience| (patience, Instant::now() + patience));
     let mut reported = false;
-    let before = Read {
-        created: (None, Some(place.created - 1)),
+    // One read must show both that nobody is ahead and that this client's own key still exists.
+    let own_and_previous = Read {
+        created: (None, Some(place.created)),
         order: Some((Field::Created, true)),
-        limit: Some(1),
+        limit: Some(2),
         ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
     loop {
-        let look = first_pair(asking, &before);
-        let found = match end {
+        let look = read_pairs(asking, &own_and_previous);
+        let (pairs, revision) = match end {
             None => look.await?,
             // Even with a short timeout, allow time for a response: only the servers know who holds the lock.
             Some((_, end)) => timeout_at(end.max(Instant::now() + RESPONSE_TIMEOUT), look).await.unwrap_or_else(|_| {
@@ -85,7 +93,11 @@ async fn wait_for_turn(
                 )))
             })?,
         };
-        let (Some(last), revision) = found else { return Ok(()) };
+        let mut pairs = pairs.into_iter();
+        if !pairs.next().is_some_and(|pair| place.is_held_by(&pair)) {
+            return Err(left_queue(what, place));
+        }
+        let Some(last) = pairs.next() else { return Ok(()) };
         let key = String::from_utf8_lossy(&last.key).into_owned();
         if let Some((patience, _)) = end.filter(|(_, end)| Instant::now() >= *end) {
             return Err(Failure::No(format!(
@@ -97,7 +109,12 @@ async fn wait_for_turn(
         if !replace(&mut reported, true) {
             eprintln!("waiting for {what}; the next client ahead in the queue has key {key:?}");
         }
-        let change = wait_for_change(asking, last.key, revision);
+        let change = async {
+            tokio::select! {
+                changed = wait_for_change(asking, last.key, revision) => changed,
+                changed = wait_for_change(asking, place.key.clone(), revision) => changed,
+            }
+        };
         match end {
             None => change.await?,
             // After the timeout, the next read checks one last time.
@@ -106,12 +123,20 @@ async fn wait_for_turn(
     }
 }
 
+fn left_queue(what: &str, place: &QueuePosition) -> Failure {
+    let key = String::from_utf8_lossy(&place.key);
+    Failure::No(format!(
+        "stopped waiting for {what}: this client's key {key:?} was deleted, or its lease has expired. Run the command \
+         again"
+    ))
+}
+
 /// Waits until the queue position is lost because its key was deleted or its lease expired.
 async fn wait_until_lost(asking: &Requester, place: &QueuePosition) -> Result<(), Failure> {
     let own = Read::of(Keys::One(place.key.clone()));
     loop {
-        let (pair, revision) = first_pair(asking, &own).await?;
-        if pair.is_none_or(|pair| pair.created != place.created) {
+        let (pairs, revision) = read_pairs(asking, &own).await?;
+        if !pairs.iter().any(|pair| place.is_held_by(pair)) {
             return Ok(());
         }
         wait_for_change(asking, place.key.clone(), revision).await?;

@@ -234,8 +234,8 @@ async fn serve(
                 }
             },
         };
-        // Responses are small and written in one go, so buffering them would only add latency.
-        let _ = stream.set_nodelay(true);
+        // This fails if the client has already disconnected.
+        let _ = labrpc::tcp::configure(&stream);
         let slot = Arc::new(slot);
         let mut context = ConnectionContext {
             client: Client { address: stream.peer_addr().ok(), channel: Channel::Plain, credentials: None },

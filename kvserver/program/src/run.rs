@@ -59,7 +59,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         });
     }
     // Open the sockets first, so nothing is written to disk if a port is in use.
-    let Some(listeners) = open(&plan, &to_us, &events)? else { return Ok(()) };
+    let Some(mut listeners) = open(&plan, &to_us, &events)? else { return Ok(()) };
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
     let closed = http.and_then(|server| system::container_warning(server.address()));
@@ -111,6 +111,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         log::error(&sentence);
         std::process::exit(1)
     });
+    // The port closes once the server has dropped its copy of the socket, too.
+    drop(listeners.etcd.take());
     listeners.http.into_iter().chain(listeners.health).for_each(HttpServer::stop);
     node.stop().map_err(|why| Failure::failed(format!("{me} failed: {why}")))
 }

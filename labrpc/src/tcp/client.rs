@@ -7,7 +7,7 @@
 //! - A socket closes once its last call and its last [`Connection`] have been dropped.
 
 use super::exchange::Exchange;
-use super::{Connector, Options, PlainConnector, with_nodelay};
+use super::{Connector, Options, PlainConnector, configure};
 use crate::{LocalBoxFuture, Packet};
 use futures::FutureExt;
 use futures::future::Shared as SharedFuture;
@@ -235,7 +235,11 @@ async fn connect<Resp: DeserializeOwned + 'static>(
     options: Options,
     connector: Rc<dyn Connector>,
 ) -> Result<Rc<Socket<Resp>>, Unreachable> {
-    let connecting = async { connector.pass(with_nodelay(connector.connect(address.clone()).await?)?).await };
+    let connecting = async {
+        let socket = connector.connect(address.clone()).await?;
+        configure(&socket)?;
+        connector.pass(socket).await
+    };
     let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
     let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| late());
     let stream = stream.map_err(|why| Unreachable { address: address.clone(), why: Arc::new(why) })?;

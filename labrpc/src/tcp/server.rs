@@ -6,7 +6,7 @@
 
 use super::codec::{self, ToServer};
 use super::frames::Frames;
-use super::{MAX_FRAME_BYTES, Stream, with_nodelay};
+use super::{MAX_FRAME_BYTES, Stream, configure};
 use crate::serve::Answered;
 use crate::{LocalBoxFuture, NotImplemented, Packet, ServiceHandler, panic_message};
 use futures::stream::FuturesUnordered;
@@ -24,7 +24,7 @@ use tarpc::ServerError;
 use tarpc::server::Serve;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::sync::watch;
-use tokio::task::spawn_local;
+use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{Sleep, sleep};
 
 /// Delay before retrying after a failed accept.
@@ -84,12 +84,19 @@ impl Listener {
 pub struct Server {
     address: SocketAddr,
     stop: watch::Sender<()>,
+    accepting: AbortHandle,
 }
 
 impl Server {
     /// Returns the local address.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Closes the listening socket, and completes when all connections have ended.
+    pub async fn drain(&self) {
+        self.accepting.abort();
+        self.stop.closed().await;
     }
 
     /// Stops the server, and completes when its sockets are closed and its handlers dropped.
@@ -130,8 +137,9 @@ pub fn serve_sockets(
 ) -> Server {
     let (stop, stopped) = watch::channel(());
     let address = listener.address;
-    spawn_local(until_stopped(stopped.clone(), accept(listener, serve, stopped)));
-    Server { address, stop }
+    let accepting =
+        spawn_local(until_stopped(stopped.clone(), accept(listener, serve, stopped))).abort_handle();
+    Server { address, stop, accepting }
 }
 
 /// Runs `work` to completion. Returns `None` if the server is stopped first.
@@ -152,7 +160,7 @@ async fn accept(
 ) {
     loop {
         let accepted = listener.socket.accept().await;
-        match accepted.and_then(|(socket, peer)| Ok((with_nodelay(socket)?, peer))) {
+        match accepted.and_then(|(socket, peer)| configure(&socket).map(|()| (socket, peer))) {
             Ok((socket, peer)) => {
                 let ended = until_stopped(stopped.clone(), serve(socket, peer));
                 spawn_local(async move {

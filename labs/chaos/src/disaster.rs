@@ -8,7 +8,6 @@ use crate::servers::Clock;
 use crate::settle::{AppliedState, read};
 use crate::stage::Testbed;
 use crate::ticks::{RECOVERY_TIMEOUT, RunError, Ticker};
-use kv_cluster::protocol::NodeStatus;
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
 use raftlab_types::{Role, Server as Id};
@@ -19,6 +18,22 @@ use tracecheck::linear::{Budget, Verdict, check};
 
 /// How long a server from the old cluster tries to rejoin.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The position of a log's last entry. As in Raft's elections, the term counts before the index: a deposed leader can
+/// have a long log that is missing committed entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LastEntry {
+    term: u64,
+    index: u64,
+}
+
+impl LastEntry {
+    /// Finds the position in the output of `kvserver recover`.
+    pub(crate) fn find_in(output: &str) -> Option<LastEntry> {
+        let (index, rest) = output.split_once("last log entry is at index ")?.1.split_once(", term ")?;
+        Some(LastEntry { term: rest.split_once('.')?.0.parse().ok()?, index: index.parse().ok()? })
+    }
+}
 
 /// What was observed after the disks were lost.
 pub(crate) struct Disaster {
@@ -46,14 +61,14 @@ impl Disaster {
         Disaster { since, recovered: None, after: None }
     }
 
-    /// Recovers the cluster as described in the operators' manual: starts from the server with the longest log, and
+    /// Recovers the cluster as described in the operators' manual: starts from the server with the most up-to-date log, and
     /// then lets the others join. Returns the new cluster's name; the inner error explains why the recovery failed.
     pub(crate) fn recover(
         &mut self,
         stage: &mut Testbed,
         ticks: &mut Ticker<'_>,
     ) -> Result<Result<String, String>, RunError> {
-        let mut best: Option<(usize, NodeStatus, AppliedState)> = None;
+        let mut candidates = Vec::new();
         for place in (0..stage.servers.len()).filter(|place| !stage.servers[*place].lost_data) {
             let asked = query_server(stage, place, async |node| {
                 let status = node.status(context()).await.map_err(|why| why.to_string())?;
@@ -66,22 +81,24 @@ impl Disaster {
                         stage.servers[place].name()
                     )));
                 }
-                Ok((status, held))
-                    if best.as_ref().is_none_or(|(_, best, _)| best.last_index < status.last_index) =>
-                {
-                    best = Some((place, status, held));
-                }
-                Ok(_) => {}
+                Ok((status, held)) => candidates.push((place, status, held)),
             }
         }
-        let Some((survivor, status, held)) = best else {
-            return Ok(Err("no server has an intact disk".to_owned()));
-        };
-        let more = status.last_index.saturating_sub(held.0);
         let slow = stage.shut_down_all()?;
         if !slow.is_empty() {
             return Ok(Err(slow.join("; ")));
         }
+        let mut ranked = Vec::new();
+        for (place, status, held) in candidates {
+            match stage.servers[place].last_entry(&stage.common)? {
+                Ok(last) => ranked.push((last, place, status, held)),
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        let Some((_, survivor, status, held)) = ranked.into_iter().max_by_key(|(last, ..)| *last) else {
+            return Ok(Err("no server has an intact disk".to_owned()));
+        };
+        let more = status.last_index.saturating_sub(held.0);
         // The trace checker supports only one cluster.
         stage.common.traced = false;
         let said = match stage.servers[survivor].recover(&stage.common)? {
@@ -275,12 +292,22 @@ fn try_rejoin(
 
 #[cfg(test)]
 mod tests {
-    use super::fewest_writes;
+    use super::{LastEntry, fewest_writes};
 
     #[test]
     fn only_the_keys_of_one_transaction_count_as_one_write() {
         let writes = |keys: [&str; 4]| fewest_writes(&Vec::from_iter(&keys.map(str::to_owned)));
         assert_eq!(writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
         assert_eq!(writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
+    }
+
+    #[test]
+    fn a_higher_term_beats_a_longer_log() {
+        let last = |index, term| {
+            let output = format!("Its last log entry is at index {index}, term {term}. Writes that");
+            LastEntry::find_in(&output).expect("the output has a position")
+        };
+        assert!(last(90, 10) > last(700, 9));
+        assert!(last(100, 10) > last(90, 10));
     }
 }

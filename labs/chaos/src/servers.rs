@@ -6,6 +6,7 @@
 //! - A server that stops unexpectedly is detected and restarted.
 
 use crate::copies;
+use crate::disaster::LastEntry;
 use crate::hosts::Host;
 use labrpc::process::Process;
 use nix::errno::Errno;
@@ -224,8 +225,18 @@ impl Server {
     /// Turns this server into a single-member cluster. The server must not be running. Returns the command's output, or
     /// the reason it failed.
     pub(crate) fn recover(&self, common: &SharedSettings) -> io::Result<Result<String, String>> {
+        self.run_recover(common, &["--yes"])
+    }
+
+    /// Returns the last log entry of a stopped server, as `kvserver recover` prints it.
+    pub(crate) fn last_entry(&self, common: &SharedSettings) -> io::Result<Result<LastEntry, String>> {
+        let (Ok(output) | Err(output)) = self.run_recover(common, &[])?;
+        Ok(LastEntry::find_in(&output).ok_or(output))
+    }
+
+    fn run_recover(&self, common: &SharedSettings, arguments: &[&str]) -> io::Result<Result<String, String>> {
         let mut command = self.command(common, Clock::Usual, "recover");
-        let mut run = || command.arg("--yes").stdin(Stdio::null()).output();
+        let mut run = || command.args(arguments).stdin(Stdio::null()).output();
         let Output { status, stdout, stderr } = match &self.host {
             Some(host) => host.run(run)?,
             None => run()?,

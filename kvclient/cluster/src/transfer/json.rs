@@ -5,7 +5,7 @@
 //! values that look like base64 are not decoded.
 //!
 //! An object that maps keys to values is called [`Flat`]. It must be the only object in the file, because multiple
-//! objects are probably records in some other format.
+//! objects are probably records in some other format. The order of its fields does not matter.
 //!
 //! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept in memory.
 
@@ -19,6 +19,8 @@ use std::fmt;
 use std::io::Read;
 
 const SHAPES: &str = r#"an object of key/value pairs ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
+
+const AMBIGUOUS: &str = r#"the object is ambiguous: it resembles one entry, but has other fields than "key" and "value". Remove or correct those, or write {"keys":{…}} to import every field as a key"#;
 
 /// Maximum number of bytes of a flat object to buffer until it is certain that no other object follows. Records in
 /// other formats are smaller than this.
@@ -213,11 +215,8 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     text(map.next_value()?)
                 }
                 _ => match fields.texts {
-                    // Alongside `key` or `value`, an unknown field is more likely a typo than a user key.
-                    Some(before) if fields.key.is_none() && fields.value.is_none() => {
-                        return self.0.read_flat(before, name, map);
-                    }
-                    _ => return Err(unexpected_field(&name)),
+                    Some(before) => return self.0.read_flat(before, name, map),
+                    None => return Err(unexpected_field(&name)),
                 },
             };
             fields.texts = fields.texts.take().zip(text).map(|(mut texts, text)| {
@@ -293,8 +292,24 @@ impl EntryReceiver<'_> {
             self.add_flat(key, value).map_err(de::Error::custom)?;
             next = map.next_key()?;
         }
-        Ok(())
+        match &self.flat {
+            Flat::Is { held, bytes } if *bytes <= MAX_BUFFERED_BYTES && resembles_entry(held) => {
+                Err(de::Error::custom(AMBIGUOUS))
+            }
+            _ => Ok(()),
+        }
     }
+}
+
+/// Whether the fields of an object include `key` and `value`, or one of them and a misspelling of the other.
+fn resembles_entry(fields: &[AnyEntry]) -> bool {
+    let has = |name: &str, typos: usize| {
+        fields.iter().any(|field| {
+            matches!(field, AnyEntry::Text(Entry { key, .. })
+                if key.len() <= name.len() + typos && strsim::osa_distance(&key.to_lowercase(), name) <= typos)
+        })
+    };
+    (has("key", 0) && has("value", 2)) || (has("key", 1) && has("value", 0))
 }
 
 /// Returns the text if the value is a string.

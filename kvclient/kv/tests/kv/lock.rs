@@ -178,6 +178,38 @@ fn losing_a_lock_or_leadership_ends_the_command() {
 }
 
 #[test]
+fn a_waiter_that_has_lost_its_place_gives_up() {
+    let three = TestCluster::start();
+    let mut holder = three.start_kv(&["lock", "job"]);
+    let queue = || {
+        let keys = three.ok(&["list", "job/", "--json"]);
+        keys.split('"').filter(|text| text.starts_with("job/")).map(str::to_owned).collect::<Vec<_>>()
+    };
+    wait_until("the lock is held", || queue().len() == 1);
+    let held = queue().remove(0);
+    for (arguments, puts_again) in
+        [(&["lock", "job", "--", "echo", "started"][..], false), (&["elect", "job", "me"], true)]
+    {
+        let waiter = three.start_kv(arguments);
+        wait_until("the waiter is in the queue", || queue().len() == 2);
+        let key = queue().into_iter().find(|key| *key != held).expect("there are two keys");
+        // A key with the same name is at the end of the queue.
+        signal(&waiter, "STOP");
+        three.ok(&["delete", &key]);
+        if puts_again {
+            three.ok(&["put", &key, "other"]);
+            three.ok(&["delete", &held]);
+        }
+        signal(&waiter, "CONT");
+        let output = waiter.wait_with_output().expect("the process exits");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), &*output.stdout), (Some(1), &b""[..]), "{error}");
+        assert!(error.contains("stopped waiting for"), "{error}");
+    }
+    assert_eq!(holder.wait().expect("the process exits").code(), Some(1));
+}
+
+#[test]
 fn lock_timeout_differs_from_cluster_failure() {
     let three = TestCluster::start();
     let mut holder = three.start_kv(&["elect", "boss", "me"]);

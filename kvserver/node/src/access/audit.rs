@@ -31,6 +31,29 @@ pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: 
     }
 }
 
+/// Runs a write. If its client gives up and the write is dropped, it may still be executed, so that is recorded too.
+pub(super) async fn unless_cancelled<T>(
+    client: &Client,
+    caller: &Caller,
+    action: Option<&str>,
+    request: impl Future<Output = T>,
+) -> T {
+    struct Guard<'a>(&'a Client, &'a Caller, Option<&'a str>);
+
+    impl Drop for Guard<'_> {
+        fn drop(&mut self) {
+            if let Some(action) = self.2 {
+                write(self.0, name(self.1), action, &reason(&NodeError::Unknown));
+            }
+        }
+    }
+
+    let mut guard = Guard(client, caller, action);
+    let result = request.await;
+    guard.2 = None;
+    result
+}
+
 pub(super) fn failed_login(client: &Client, user: &str, why: AuthError) {
     write(client, user, "log in", &reason(&why));
 }
@@ -121,7 +144,7 @@ fn describe_operation(operation: &Operation, done: Option<&Done>) -> String {
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
 }
 
-fn describe_command(command: &Command, done: Option<&Done>) -> String {
+pub(super) fn describe_command(command: &Command, done: Option<&Done>) -> String {
     match command {
         Command::Do(operation) | Command::DoOverlapping(operation) => describe_operation(operation, done),
         Command::Compact(revision) => format!("compact to revision {revision}"),

@@ -53,7 +53,9 @@ impl Session {
             AuthRequest::Change(change) => change,
         };
         let action = audit::describe_change(&change);
-        let result = self.lift(self.0.node.execute_as(&caller, Command::Auth(change)).await);
+        let request = self.0.node.execute_as(&caller, Command::Auth(change));
+        let result =
+            self.lift(audit::unless_cancelled(&self.0.client, &caller, Some(&action), request).await);
         audit::record(&self.0.client, &caller, &action, &result);
         result.map(|_| AuthResponse::Done)
     }

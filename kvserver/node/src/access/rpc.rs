@@ -32,7 +32,7 @@ impl Session {
         request: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
         let caller = self.authorize_latest(Requirement::Root).await?;
-        let result = request.await;
+        let result = audit::unless_cancelled(&self.0.client, &caller, Some(&action), request).await;
         audit::record(&self.0.client, &caller, &action, &result);
         result
     }
@@ -158,7 +158,10 @@ impl NodeRpc for Session {
             (caller, _) => caller?,
         };
         let audited = self.audited(|| Some(command.clone()));
-        let result = self.lift(Box::pin(self.0.node.execute_as(&caller, command)).await);
+        let action = audited.as_ref().map(|command| audit::describe_command(command, None));
+        let request = Box::pin(self.0.node.execute_as(&caller, command));
+        let result =
+            self.lift(audit::unless_cancelled(&self.0.client, &caller, action.as_deref(), request).await);
         if let Some(command) = audited {
             audit::record_command(&self.0.client, &caller, &command, &result);
         }

@@ -1,7 +1,7 @@
 //! etcd's Auth service.
 
 use crate::etcd::convert::{keys, permission, permission_message};
-use crate::etcd::exchange::{RequestStream, ResponseStream, unary};
+use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
 use crate::etcd::messages::{
     AuthNameRequest, AuthResponse as Header, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
     AuthRoleRequest, AuthRoleRevokePermissionRequest, AuthRolesResponse, AuthStatusResponse,
@@ -43,7 +43,7 @@ impl<N: Node> ServerContext<N> {
                 responses.send(AuthRolesResponse { header: header(), roles }).await
             }
             "UserGet" => {
-                let AuthNameRequest { name } = requests.next().await?.unwrap_or_default();
+                let AuthNameRequest { name } = requests.single().await?;
                 let user = self
                     .read_auth(Requirement::RootOrUser(&name), |auth| auth.users.get(&name).cloned())
                     .await?;
@@ -51,7 +51,7 @@ impl<N: Node> ServerContext<N> {
                 responses.send(AuthRolesResponse { header: header(), roles }).await
             }
             "RoleGet" => {
-                let AuthRoleRequest { role } = requests.next().await?.unwrap_or_default();
+                let AuthRoleRequest { role } = requests.single().await?;
                 let found = self
                     .read_auth(Requirement::RootOrRole(&role), |auth| auth.roles.get(&role).cloned())
                     .await?;
@@ -60,7 +60,9 @@ impl<N: Node> ServerContext<N> {
             }
             _ => {
                 self.authorize(Requirement::Root).await?;
-                self.node.clone().auth(context(), change(method, requests).await?).await?;
+                let request = change(method, requests).await?;
+                cancellable(responses, async { Ok(self.node.clone().auth(context(), request).await?) })
+                    .await?;
                 responses.send(Header { header: header() }).await
             }
         }
@@ -89,7 +91,7 @@ impl<N: Node> ServerContext<N> {
 async fn change(method: &str, mut requests: impl RequestStream) -> Result<AuthRequest, Status> {
     macro_rules! request {
         () => {
-            requests.next().await?.unwrap_or_default()
+            requests.single().await?
         };
     }
     Ok(AuthRequest::Change(match method {

@@ -12,6 +12,11 @@ pub(crate) trait RequestStream {
     fn next<M>(&mut self) -> impl Future<Output = Result<Option<M>, Status>>
     where
         M: Message + Default + DeserializeOwned;
+
+    /// Returns the message of a method that takes exactly one.
+    fn single<M>(&mut self) -> impl Future<Output = Result<M, Status>>
+    where
+        M: Message + Default + DeserializeOwned;
 }
 
 /// The messages to the caller.
@@ -45,7 +50,7 @@ pub(crate) trait ResponseStream {
     fn disconnected(&mut self) -> impl Future<Output = ()>;
 }
 
-/// Handles a unary call: one request, one response.
+/// Handles a unary call: one request, one response. The call is cancelled when the caller gives up.
 pub(crate) async fn unary<Req, Answer>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
@@ -55,12 +60,25 @@ where
     Req: Message + Default + DeserializeOwned,
     Answer: Message + Serialize + 'static,
 {
-    let request = requests.next().await?.unwrap_or_default();
-    responses.send(answer(request).await?).await
+    let request = requests.single().await?;
+    let answer = cancellable(responses, answer(request)).await?;
+    responses.send(answer).await
 }
 
-/// Like [`unary`], for long-running methods, which are cancelled when the caller disconnects.
-pub(crate) async fn cancellable<Req, Answer>(
+/// Runs `work` until the caller gives up. A write that no leader has accepted by then is never proposed.
+pub(crate) async fn cancellable<T>(
+    responses: &mut impl ResponseStream,
+    work: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    tokio::select! {
+        biased;
+        () = responses.disconnected() => Err(Status::disconnected()),
+        result = work => result,
+    }
+}
+
+/// Like [`unary`], for a method with several steps that must not stop halfway.
+pub(crate) async fn uninterrupted<Req, Answer>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
     answer: impl AsyncFnOnce(Req) -> Result<Answer, Status>,
@@ -69,10 +87,5 @@ where
     Req: Message + Default + DeserializeOwned,
     Answer: Message + Serialize + 'static,
 {
-    let request = requests.next().await?.unwrap_or_default();
-    let answer = tokio::select! {
-        answer = answer(request) => answer?,
-        () = responses.disconnected() => return Ok(()),
-    };
-    responses.send(answer).await
+    responses.send(answer(requests.single().await?).await?).await
 }

@@ -25,6 +25,7 @@ use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::error::Error;
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -42,16 +43,20 @@ pub(crate) async fn serve<N: Node>(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     ctx: ServerContext<N>,
 ) -> io::Result<()> {
-    let service = hyper::service::service_fn(move |request| {
+    let service = hyper::service::service_fn(|request| {
         let ctx = ctx.clone();
         async move { Ok::<_, Infallible>(handle(ctx, request).await) }
     });
-    http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT)
-        .serve_connection(TokioIo::new(stream), service)
-        .await
-        .map_err(io::Error::other)
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    tokio::select! {
+        // hyper closes a connection at once if it has not read from it yet.
+        biased;
+        ended = &mut connection => return ended.map_err(io::Error::other),
+        () = ctx.stopping() => connection.as_mut().graceful_shutdown(),
+    }
+    connection.await.map_err(io::Error::other)
 }
 
 fn response(status: StatusCode, value: &Value) -> Response<Body> {
@@ -112,11 +117,15 @@ where
         return error_response(&Status::new(Code::PermissionDenied, why));
     }
     let needs_leader = request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
+    let timeout = match methods::parse_timeout(request.headers()) {
+        Ok(timeout) => timeout,
+        Err(error) => return error_response(&Status::invalid(error.text)),
+    };
     let body = match Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await {
         Ok(body) => body.to_bytes(),
         Err(why) => return error_response(&Status::invalid(format!("cannot read the body: {why}"))),
     };
-    let call = Call { method: method.to_owned(), needs_leader };
+    let call = Call { method: method.to_owned(), needs_leader, timeout };
     if methods::is_streaming(method) {
         return stream(ctx, call, body).await;
     }
@@ -180,6 +189,11 @@ impl RequestStream for Messages {
         let read = value.and_then(json::read);
         self.0.advance(end);
         read.map(Some).map_err(|why| Status::invalid(why.to_string()))
+    }
+
+    /// An empty body stands for `{}`.
+    async fn single<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
+        Ok(self.next().await?.unwrap_or_default())
     }
 }
 

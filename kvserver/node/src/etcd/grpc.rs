@@ -1,35 +1,42 @@
-//! gRPC over HTTP/2. A call is a POST request whose body contains messages, each with a 5-byte prefix; the trailers
-//! contain the status. All other HTTP/2 requests go to the [gateway](gateway).
+//! gRPC over HTTP/2. A call is a POST request whose body contains messages; the trailers contain the status. All other
+//! HTTP/2 requests go to the [gateway](gateway).
+//!
+//! Deviations from gRPC's `PROTOCOL-HTTP2.md`:
+//! - An expired deadline ends the call with DEADLINE_EXCEEDED instead of resetting it, which tells the caller more.
+//! - Other content types get 404 instead of 415, because the gateway shares the port.
+//! - A unary call does not wait for the end of its request, so it ignores further messages.
+//! - Dead connections are detected with TCP keepalive instead of PING frames.
 //!
 //! The connection and its calls run on the server's own thread, so that a request does not have to wake another thread.
 
-use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::exchange::ResponseStream;
+use crate::etcd::framing::{Body, PREFIX_BYTES, framed};
 use crate::etcd::gateway;
 use crate::etcd::methods::{self, Call};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
-use bytes::{Buf, Bytes, BytesMut};
-use futures::Stream;
+use bytes::Bytes;
 use futures::future::poll_fn;
+use futures::{FutureExt, Stream};
 use h2::server::SendResponse;
 use h2::{RecvStream, SendStream};
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost::Message;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::io;
+use std::pin::pin;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// The length of a message's prefix: the compression flag and the message length.
-const PREFIX_BYTES: usize = 5;
-/// The maximum size of a received message, as in etcd.
-const MAX_MESSAGE_BYTES: usize = 2 << 20;
 /// The flow-control window for data from the caller.
 const WINDOW_BYTES: u32 = 1 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
+/// h2 charges up to 256 bytes for each unread frame, and closes a connection that exceeds its budget. This one lets a
+/// caller fill the window with the smallest messages, one per frame.
+const FRAME_BUDGET: usize = CONNECTION_WINDOW_BYTES as usize / PREFIX_BYTES * 256;
 /// The maximum number of streams. Each watch stream and each lease keep-alive uses one.
 const MAX_STREAMS: u32 = 100_000;
 /// The maximum number of calls that can be cancelled before this server has read them. Clients legitimately cancel many
@@ -51,39 +58,59 @@ pub(crate) async fn serve<N: Node>(
 ) -> io::Result<()> {
     let mut connection = h2::server::Builder::new()
         .initial_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(16 * WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .data_frame_budget(FRAME_BUDGET)
         .max_concurrent_streams(MAX_STREAMS)
         .max_pending_accept_reset_streams(MAX_CANCELLED_STREAMS)
         .handshake(stream)
         .await
         .map_err(io::Error::other)?;
-    while let Some(accepted) = connection.accept().await {
+    let mut stopping = pin!(ctx.stopping().fuse());
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            accepted = connection.accept() => accepted,
+            // GOAWAY tells the client which calls will still be answered. It can retry the others elsewhere.
+            () = &mut stopping => {
+                connection.graceful_shutdown();
+                continue;
+            }
+        };
+        let Some(accepted) = accepted else { return Ok(()) };
         let (request, respond) = accepted.map_err(io::Error::other)?;
         // Boxed, because spawning and finishing a task copy its future several times.
         tokio::task::spawn_local(Box::pin(handle(ctx.clone(), request, respond)));
     }
-    Ok(())
 }
 
 async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
     let (head, body) = request.into_parts();
     let mut responses = Reply { respond, stream: None };
-    let is_grpc = |kind: &HeaderValue| kind.as_bytes().starts_with(b"application/grpc");
-    if !head.headers.get(CONTENT_TYPE).is_some_and(is_grpc) {
+    let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
+    let Some(subtype) = content_type.and_then(|name| name.strip_prefix(b"application/grpc")) else {
         let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
         // Sending fails if the caller has disconnected.
         let _ =
             Box::pin(async { respond_with(responses.respond, gateway::handle(ctx, request).await).await })
                 .await;
         return;
+    };
+    if !matches!(subtype.strip_prefix(b"+proto").unwrap_or(subtype), [] | [b';', ..]) {
+        return responses.reject(StatusCode::UNSUPPORTED_MEDIA_TYPE);
+    }
+    if head.method != Method::POST {
+        return responses.reject(StatusCode::METHOD_NOT_ALLOWED);
     }
     let ctx = ctx.for_request(&head.headers);
-    let call = Call {
-        method: head.uri.path().trim_start_matches('/').to_owned(),
-        needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
+    let ended = async {
+        let call = Call {
+            method: head.uri.path().trim_start_matches('/').to_owned(),
+            needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
+            timeout: methods::parse_timeout(&head.headers)?,
+        };
+        methods::handle_call(&ctx, &call, Body::new(&head.headers, body)?, &mut responses).await
     };
-    let requests = Body { body, buffer: BytesMut::new() };
-    let ended = methods::handle_call(&ctx, &call, requests, &mut responses).await;
+    let ended = ended.await;
     // Sending fails if the caller has disconnected.
     let _ = responses.end(ended);
 }
@@ -138,58 +165,8 @@ async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status
     stream.send_data(bytes, false).map_err(disconnected)
 }
 
-/// The messages from a caller.
-struct Body {
-    body: RecvStream,
-    buffer: BytesMut,
-}
-
-impl Body {
-    /// Returns the next message if it has been fully received.
-    fn message(&mut self) -> Result<Option<Bytes>, Status> {
-        let Some((head, rest)) = self.buffer.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
-        let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-        if head[0] != 0 {
-            return Err(Status::new(Code::Unimplemented, "compressed messages are not supported"));
-        }
-        if length > MAX_MESSAGE_BYTES {
-            return Err(Status::new(
-                Code::ResourceExhausted,
-                format!("grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})"),
-            ));
-        }
-        if rest.len() < length {
-            return Ok(None);
-        }
-        self.buffer.advance(PREFIX_BYTES);
-        Ok(Some(self.buffer.split_to(length).freeze()))
-    }
-}
-
 fn disconnected(_: h2::Error) -> Status {
     Status::disconnected()
-}
-
-impl RequestStream for Body {
-    async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
-        loop {
-            if let Some(message) = self.message()? {
-                let read = M::decode(message);
-                return read
-                    .map(Some)
-                    .map_err(|why| Status::invalid(format!("cannot decode the message: {why}")));
-            }
-            let Some(piece) = self.body.data().await else { return Ok(None) };
-            let piece = piece.map_err(disconnected)?;
-            self.body.flow_control().release_capacity(piece.len()).map_err(disconnected)?;
-            if self.buffer.is_empty() {
-                // Usually a message arrives in one piece and need not be copied.
-                self.buffer = piece.into();
-            } else {
-                self.buffer.extend_from_slice(&piece);
-            }
-        }
-    }
 }
 
 /// The messages to a caller.
@@ -200,6 +177,14 @@ struct Reply {
 }
 
 impl Reply {
+    /// Responds to a request that is not a valid call.
+    fn reject(mut self, status: StatusCode) {
+        let mut response = Response::new(());
+        *response.status_mut() = status;
+        // Sending fails if the caller has disconnected.
+        let _ = self.respond.send_response(response, true);
+    }
+
     fn end(&mut self, ended: Result<(), Status>) -> Result<(), h2::Error> {
         let mut trailers = HeaderMap::with_capacity(2);
         match ended {
@@ -215,6 +200,7 @@ impl Reply {
         let mut response = Response::new(());
         *response.headers_mut() = trailers;
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
+        response.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
         self.respond.send_response(response, true).map(drop)
     }
 }
@@ -224,20 +210,6 @@ fn encode_header_value(text: &str) -> HeaderValue {
     const ESCAPED: AsciiSet = CONTROLS.add(b'%');
     let escaped = utf8_percent_encode(text, &ESCAPED).to_string();
     HeaderValue::from_str(&escaped).unwrap_or(HeaderValue::from_static(""))
-}
-
-/// Encodes messages, each with its prefix. `length` is their total length.
-fn framed(answers: &[impl Message], length: usize) -> Bytes {
-    let mut bytes = Vec::with_capacity(answers.len() * PREFIX_BYTES + length);
-    for answer in answers {
-        let start = bytes.len() + PREFIX_BYTES;
-        bytes.resize(start, 0);
-        // `encode` would compute the length again.
-        answer.encode_raw(&mut bytes);
-        let length = (bytes.len() - start) as u32;
-        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
-    }
-    bytes.into()
 }
 
 impl Reply {

@@ -13,14 +13,12 @@ use kv_store::{Answer, Command, Done, Read, ReadResult, Refusal, Requirement, Re
 /// The number of pairs read at a time.
 const READ_BATCH: u64 = 5_000;
 
-/// Whether a transaction is read-only and accepts stale data.
+/// Whether a transaction asks for stale data: it has operations, and all of them are serializable ranges.
 fn is_serializable(txn: &TxnRequest) -> bool {
-    let may_miss = |one: &RequestOp| match (&one.request_range, &one.request_txn) {
-        (Some(range), _) => range.serializable,
-        (_, Some(txn)) => is_serializable(txn),
-        _ => false,
-    };
-    txn.success.iter().chain(&txn.failure).all(may_miss)
+    let accepts_stale =
+        |operation: &RequestOp| operation.request_range.as_ref().is_some_and(|range| range.serializable);
+    let mut operations = txn.success.iter().chain(&txn.failure).peekable();
+    operations.peek().is_some() && operations.all(accepts_stale)
 }
 
 impl<N: Node> ServerContext<N> {

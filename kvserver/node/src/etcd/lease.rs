@@ -86,11 +86,13 @@ pub(crate) async fn keep_alive<N: Node>(
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     while let Some(LeaseKeepAliveRequest { ID }) = requests.next().await? {
-        let mut leases = vec![ID];
-        while leases.len() < MAX_RENEWAL_BATCH
-            && let Some(Ok(Some(LeaseKeepAliveRequest { ID }))) = requests.next().now_or_never()
-        {
-            leases.push(ID);
+        let (mut leases, mut error) = (vec![ID], None);
+        while leases.len() < MAX_RENEWAL_BATCH && error.is_none() {
+            match requests.next().now_or_never() {
+                Some(Ok(Some(LeaseKeepAliveRequest { ID }))) => leases.push(ID),
+                Some(Err(status)) => error = Some(status),
+                Some(Ok(None)) | None => break,
+            }
         }
         // Read the header before the renewal: the lease still exists at this revision, so it can only expire at a later
         // one.
@@ -100,9 +102,10 @@ pub(crate) async fn keep_alive<N: Node>(
             NodeError::NoLeader => Status::no_leader(),
             why => why.into(),
         })?;
-        for (ID, TTL) in leases.into_iter().zip(seconds) {
-            responses.send(LeaseKeepAliveResponse { header: header.clone(), ID, TTL }).await?;
-        }
+        let response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
+        responses.send_all(leases.into_iter().zip(seconds).map(response).collect()).await?;
+        // The renewals before an unreadable message still count.
+        error.map_or(Ok(()), Err)?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
+use kv_cluster::protocol::NodeError;
 use kv_store::{
     Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation,
     Requirement, Revision, Txn,
@@ -70,18 +71,21 @@ struct QueuePosition<N: Node> {
     own: bool,
 }
 
+impl<N: Node> QueuePosition<N> {
+    /// Returns the operation that gives up this position.
+    fn removal(&self) -> Operation {
+        let compare = vec![created_at(&self.key, self.created)];
+        Operation::Txn(Txn { compare, success: vec![delete(&self.key)], failure: vec![] })
+    }
+}
+
 impl<N: Node> Drop for QueuePosition<N> {
     fn drop(&mut self) {
         if self.own {
-            let (ctx, key, created) = (self.ctx.clone(), self.key.clone(), self.created);
+            let (ctx, removal) = (self.ctx.clone(), self.removal());
             tokio::task::spawn_local(async move {
-                let give_back = Txn {
-                    compare: vec![created_at(&key, created)],
-                    success: vec![delete(&key)],
-                    failure: vec![],
-                };
                 // If there is no leader, the key will be deleted when the lease expires.
-                let _ = ctx.perform(Operation::Txn(give_back)).await;
+                let _ = ctx.perform(removal).await;
             });
         }
     }
@@ -108,7 +112,7 @@ impl<N: Node> ServerContext<N> {
     }
 
     /// Waits until this position reaches the front of the queue.
-    async fn wait_for(&self, name: &[u8], position: &QueuePosition<N>) -> Result<(), Status> {
+    async fn wait_for(&self, name: &[u8], position: &mut QueuePosition<N>) -> Result<(), Status> {
         loop {
             let (revision, holder) = first_pair(self.find(first_under(name), false).await?);
             // A newer key can be at the front only if this position's key has been deleted.
@@ -118,14 +122,24 @@ impl<N: Node> ServerContext<N> {
             }
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
-            // The result does not matter, because the next read shows the current holder.
-            let _ = watcher.events(self.replica()?).await;
+            let replica = self.replica()?;
+            tokio::select! {
+                // The result does not matter, because the next read shows the current holder.
+                _ = watcher.events(replica) => {}
+                () = self.stopping() => {
+                    // The key must be gone before the client joins the queue again through another server.
+                    if std::mem::take(&mut position.own) {
+                        self.perform(position.removal()).await?;
+                    }
+                    return Err(NodeError::Stopping.into());
+                }
+            }
         }
     }
 
     pub(crate) async fn lock(&self, lock: LockRequest) -> Result<LockResponse, Status> {
         let mut position = self.enqueue(&lock.name, lock.lease, &Bytes::new()).await?;
-        self.wait_for(&lock.name, &position).await?;
+        self.wait_for(&lock.name, &mut position).await?;
         position.own = false;
         Ok(LockResponse { header: self.current_header(), key: position.key.clone() })
     }
@@ -143,7 +157,7 @@ impl<N: Node> ServerContext<N> {
         if !position.own {
             self.update_candidate(&leader, &value).await?;
         }
-        self.wait_for(&leader.name, &position).await?;
+        self.wait_for(&leader.name, &mut position).await?;
         position.own = false;
         Ok(CampaignResponse { header: self.current_header(), leader: Some(leader) })
     }
@@ -183,7 +197,7 @@ impl<N: Node> ServerContext<N> {
         mut requests: impl RequestStream,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let LeaderRequest { name } = requests.next().await?.unwrap_or_default();
+        let LeaderRequest { name } = requests.single().await?;
         let mut sent: Option<KeyValue> = None;
         loop {
             let (revision, leader) = first_pair(self.find(first_under(&name), false).await?);

@@ -1,17 +1,19 @@
 //! Dispatches calls to their methods.
 
-use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
+use crate::etcd::exchange::{RequestStream, ResponseStream, unary, uninterrupted};
 use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse, StatusRequest};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
+use http::{HeaderMap, HeaderName};
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{EtcdMetrics, MethodMetrics};
 use kv_store::Requirement;
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// The properties of a call.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +22,30 @@ pub(crate) struct Call {
     pub(crate) method: String,
     /// Whether the caller prefers an error to waiting for a leader.
     pub(crate) needs_leader: bool,
+    /// How long the caller waits.
+    pub(crate) timeout: Option<Duration>,
+}
+
+/// Reads the header `grpc-timeout`: up to eight digits and a unit.
+pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
+    const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+    let Some(header) = headers.get(TIMEOUT) else { return Ok(None) };
+    let malformed = || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
+    let (unit, digits) = header.as_bytes().split_last().ok_or_else(malformed)?;
+    if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
+        return Err(malformed());
+    }
+    let count = digits.iter().fold(0, |count, digit| 10 * count + u32::from(digit - b'0'));
+    let unit = match unit {
+        b'H' => Duration::from_secs(3_600),
+        b'M' => Duration::from_secs(60),
+        b'S' => Duration::from_secs(1),
+        b'm' => Duration::from_millis(1),
+        b'u' => Duration::from_micros(1),
+        b'n' => Duration::from_nanos(1),
+        _ => return Err(malformed()),
+    };
+    Ok(Some(unit * count))
 }
 
 const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
@@ -47,30 +73,53 @@ pub(crate) async fn handle_call<N: Node>(
         metrics.started.inc();
         CallEnd(metrics, Some(Code::Canceled))
     });
-    let result = dispatch_with_leader(ctx, call, requests, responses).await;
+    let result = dispatch_with_limits(ctx, call, requests, responses).await;
     if let Some(end) = &mut end {
         end.1 = result.as_ref().err().map(|why| why.code);
     }
     result
 }
 
-/// A call that requires a leader is rejected if there is none, and its stream ends soon after the leader is lost.
-async fn dispatch_with_leader<N: Node>(
+/// Runs a call until its deadline. A call that requires a leader is rejected if there is none.
+async fn dispatch_with_limits<N: Node>(
     ctx: &ServerContext<N>,
     call: &Call,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    if !call.needs_leader {
-        return dispatch(ctx, &call.method, requests, responses).await;
-    }
-    let replica = ctx.replica()?.clone();
-    if replica.raft().state().leader_id.is_none() {
+    if call.needs_leader && ctx.replica()?.raft().state().leader_id.is_none() {
         return Err(Status::no_leader());
     }
+    // Changes of membership and leadership are uninterrupted.
+    let is_limited =
+        !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader");
+    let deadline = async {
+        match call.timeout.filter(|_| is_limited) {
+            Some(Duration::ZERO) => {}
+            Some(timeout) => sleep(timeout).await,
+            None => pending().await,
+        }
+    };
     tokio::select! {
+        biased;
+        () = deadline => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
+        // Boxed, to keep unary calls small.
+        error = async { Box::pin(stream_interrupted(ctx, call)).await }, if is_streaming(&call.method) => Err(error),
         ended = dispatch(ctx, &call.method, requests, responses) => ended,
-        () = leader_lost(&replica), if is_streaming(&call.method) => Err(Status::no_leader()),
+    }
+}
+
+/// Completes when the caller of a stream should move to another server.
+async fn stream_interrupted<N: Node>(ctx: &ServerContext<N>, call: &Call) -> Status {
+    let lost = async {
+        match ctx.replica() {
+            Ok(replica) if call.needs_leader => leader_lost(replica).await,
+            _ => pending().await,
+        }
+    };
+    tokio::select! {
+        () = lost => Status::no_leader(),
+        () = ctx.stopping() => NodeError::Stopping.into(),
     }
 }
 
@@ -160,12 +209,10 @@ async fn dispatch_others<N: Node>(
         ("etcdserverpb.Lease", "LeaseLeases") => {
             unary(requests, responses, async |all| ctx.leases(&all).await).await
         }
-        ("v3lockpb.Lock", "Lock") => {
-            cancellable(requests, responses, async |lock| ctx.lock(lock).await).await
-        }
+        ("v3lockpb.Lock", "Lock") => unary(requests, responses, async |lock| ctx.lock(lock).await).await,
         ("v3lockpb.Lock", "Unlock") => unary(requests, responses, async |held| ctx.unlock(held).await).await,
         ("v3electionpb.Election", "Campaign") => {
-            cancellable(requests, responses, async |campaign| ctx.campaign(campaign).await).await
+            unary(requests, responses, async |campaign| ctx.campaign(campaign).await).await
         }
         ("v3electionpb.Election", "Proclaim") => {
             unary(requests, responses, async |said| ctx.proclaim(said).await).await
@@ -181,16 +228,16 @@ async fn dispatch_others<N: Node>(
             unary(requests, responses, async |all| ctx.list_members(&all).await).await
         }
         ("etcdserverpb.Cluster", "MemberAdd") => {
-            unary(requests, responses, async |member| ctx.add_member(&member).await).await
+            uninterrupted(requests, responses, async |member| ctx.add_member(&member).await).await
         }
         ("etcdserverpb.Cluster", "MemberUpdate") => {
-            unary(requests, responses, async |member| ctx.update_member(&member).await).await
+            uninterrupted(requests, responses, async |member| ctx.update_member(&member).await).await
         }
         ("etcdserverpb.Cluster", "MemberRemove") => {
-            unary(requests, responses, async |member| ctx.remove_member(&member).await).await
+            uninterrupted(requests, responses, async |member| ctx.remove_member(&member).await).await
         }
         ("etcdserverpb.Cluster", "MemberPromote") => {
-            unary(requests, responses, async |member| ctx.promote_member(&member).await).await
+            uninterrupted(requests, responses, async |member| ctx.promote_member(&member).await).await
         }
         ("etcdserverpb.Maintenance", "Status") => {
             unary(requests, responses, async |_: StatusRequest| ctx.status().await).await
@@ -208,7 +255,7 @@ async fn dispatch_others<N: Node>(
             unary(requests, responses, async |upto| ctx.hash_pairs(&upto).await).await
         }
         ("etcdserverpb.Maintenance", "MoveLeader") => {
-            unary(requests, responses, async |to| ctx.move_leader(&to).await).await
+            uninterrupted(requests, responses, async |to| ctx.move_leader(&to).await).await
         }
         ("etcdserverpb.Maintenance", "Snapshot") => ctx.stream_snapshot(responses).await,
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
@@ -219,7 +266,7 @@ async fn dispatch_others<N: Node>(
             unary(requests, responses, async |health| check_health(&health)).await
         }
         ("grpc.health.v1.Health", "Watch") => {
-            let health: HealthCheckRequest = requests.next().await?.unwrap_or_default();
+            let health: HealthCheckRequest = requests.single().await?;
             responses.send(check_health(&health)?).await?;
             responses.disconnected().await;
             Ok(())

@@ -20,6 +20,7 @@ mod authority;
 mod convert;
 mod encoded;
 mod exchange;
+mod framing;
 mod gateway;
 mod grpc;
 mod health;
@@ -41,6 +42,7 @@ pub(crate) use snapshot::KEEP_REVISION;
 pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
 
 use authority::{AuthorityRepair, PREFACE};
+use futures::FutureExt;
 use kv_http::metrics::Metrics;
 use node::{ServerContext, Shared};
 use raftlab_types::Server;
@@ -48,12 +50,17 @@ use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch::Sender};
+use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The maximum number of snapshots and hashes in progress. Each needs memory for every version in the store.
 const MAX_SCANS: usize = 2;
+
+/// How long a connection that has sent nothing may delay a shutdown.
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Serves etcd clients.
 #[derive(Clone)]
@@ -64,7 +71,13 @@ impl EtcdServer {
     pub fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
         let (cluster, cache) = (xxh3_64(cluster.as_bytes()), encoded::EventCache::default());
         let (methods, scans) = (methods::metrics(&metrics.etcd), Semaphore::new(MAX_SCANS));
-        EtcdServer(Rc::new(Shared { methods, cluster, me, cache, scans }))
+        EtcdServer(Rc::new(Shared { methods, cluster, me, cache, scans, is_stopping: Sender::new(false) }))
+    }
+
+    /// Makes every connection end once its unary calls have been answered. Streams end with an error, so that their
+    /// clients resume them on another server.
+    pub fn shut_down(&self) {
+        self.0.is_stopping.send_replace(true);
     }
 
     /// Serves a connection until it ends. `node` is the server as this connection's client sees it. The protocol is detected from its first bytes.
@@ -78,7 +91,12 @@ impl EtcdServer {
     ) -> io::Result<()> {
         let mut begins = Vec::with_capacity(PREFACE.len());
         while begins.len() < PREFACE.len() && PREFACE.starts_with(&begins) {
-            if (&mut stream).take((PREFACE.len() - begins.len()) as u64).read_buf(&mut begins).await? == 0 {
+            let mut rest = (&mut stream).take((PREFACE.len() - begins.len()) as u64);
+            let length = tokio::select! {
+                length = rest.read_buf(&mut begins) => length?,
+                () = self.0.stopping().then(|()| sleep(FIRST_REQUEST_TIMEOUT)) => 0,
+            };
+            if length == 0 {
                 return Ok(());
             }
         }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Deref;
 use std::rc::Rc;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 const TOKEN: http::HeaderName = http::HeaderName::from_static("token");
 
@@ -82,6 +82,15 @@ pub(crate) struct Shared {
     pub(crate) methods: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the calls that read the whole history.
     pub(crate) scans: Semaphore,
+    pub(crate) is_stopping: watch::Sender<bool>,
+}
+
+impl Shared {
+    /// Completes when the server has begun to shut down.
+    pub(crate) async fn stopping(&self) {
+        // Cannot fail, because this holds the sender.
+        let _ = self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
+    }
 }
 
 impl<N: Node> ServerContext<N> {

@@ -12,12 +12,14 @@ pub(crate) enum Code {
     Canceled = 1,
     Unknown = 2,
     InvalidArgument = 3,
+    DeadlineExceeded = 4,
     NotFound = 5,
     PermissionDenied = 7,
     ResourceExhausted = 8,
     FailedPrecondition = 9,
     OutOfRange = 11,
     Unimplemented = 12,
+    Internal = 13,
     Unavailable = 14,
     Unauthenticated = 16,
 }
@@ -27,7 +29,8 @@ impl Code {
     pub(crate) fn http_status(self) -> StatusCode {
         match self {
             Code::Canceled => StatusCode::REQUEST_TIMEOUT,
-            Code::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
+            Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+            Code::Unknown | Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
             Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,
             Code::FailedPrecondition => StatusCode::PRECONDITION_FAILED,
             Code::NotFound => StatusCode::NOT_FOUND,

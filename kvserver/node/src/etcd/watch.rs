@@ -12,6 +12,7 @@
 //! - A watch reads the store's history only when its response can be queued, so a slow caller holds only a few
 //!   responses in memory and blocks nothing.
 //! - All events from one revision are sent in the same response, unless the caller accepts fragments.
+//! - A watch that cannot be created does not affect the others.
 //! - A progress notification for a revision is sent only after all events up to that revision have been sent.
 
 use crate::etcd::convert;
@@ -23,7 +24,7 @@ use crate::etcd::status::Status;
 use crate::replication::Watcher;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
-use kv_store::auth::{Access, AuthError, Caller};
+use kv_store::auth::{Access, Caller};
 use kv_store::{Keys, Refusal, Requirement, Revision, Store};
 use prost::Message;
 use std::cell::RefCell;
@@ -181,9 +182,10 @@ impl<N: Node> Stream<'_, N> {
     }
 
     async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
-        if create.start_revision <= 0 {
-            // Start after the latest write in the cluster, not just the latest one that this server has seen.
-            self.ctx.catch_up().await?;
+        if create.start_revision <= 0 && self.ctx.replica()?.raft().state().leader_id.is_some() {
+            // Start after the latest write in the cluster. Without a leader, start after the latest one that this server
+            // has seen, as etcd always does: the watch then misses nothing either.
+            let _ = self.ctx.catch_up().await;
         }
         let mut header = self.ctx.current_header();
         let last = header.as_ref().map_or(0, |header| header.revision);
@@ -196,8 +198,8 @@ impl<N: Node> Stream<'_, N> {
                 header = Some(ResponseHeader::default());
                 Err(denial(why))
             }
-            Err(NodeError::Auth(why)) => Err(denial(why)),
-            Err(why) => return Err(why.into()),
+            // A denial needs the leader's confirmation. Only this watch fails.
+            Err(error) => Err(denial(error)),
             Ok(_) if create.start_revision < 0 => Err(Status::from(Refusal::Compacted(0)).text.into_owned()),
             Ok(_) if !end.is_empty() && end != [0] && first >= end => {
                 Err("mvcc: watcher range is empty".to_owned())
@@ -280,7 +282,7 @@ impl<N: Node> Stream<'_, N> {
 
 /// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to decide whether to log in
 /// again.
-fn denial(why: AuthError) -> String {
+fn denial(why: impl Into<Status>) -> String {
     let Status { code, text } = why.into();
     format!("rpc error: code = {code:?} desc = {text}")
 }

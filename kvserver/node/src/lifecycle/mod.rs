@@ -12,3 +12,4 @@ pub(crate) mod returning;
 pub(crate) mod roles;
 pub(crate) mod run;
 pub(crate) mod service_choice;
+mod shutdown;

@@ -8,6 +8,7 @@ use crate::lifecycle::migration::{has_migrated, record_migration};
 use crate::lifecycle::permits::Permits;
 use crate::lifecycle::restore;
 use crate::lifecycle::service_choice::Service;
+use crate::lifecycle::shutdown;
 use crate::membership::address_book::{AddressBook, InitialCluster, NextStart};
 use crate::membership::admission::Admission;
 use crate::membership::changes::Changes;
@@ -263,6 +264,9 @@ async fn serve(
         message = host.ended() => Some(message.unwrap_or_default()),
         // An error means that the handle was dropped, which also stops the server.
         _ = &mut channels.stopped => {
+            // Otherwise new connections would wait in the sockets' queues until the process exits.
+            channels.etcd.received.clear();
+            shutdown::finish_requests(&listeners, &node.0.server).await;
             handover::hand_over_before_stop(&node.0.server).await;
             node.send_final_report().await;
             None
@@ -378,6 +382,7 @@ fn build(
         admission: admission.clone(),
         tls: tls.clone(),
         refused: RefCell::default(),
+        is_stopping: false.into(),
         raft: if service == Service::Store { Purpose::StoreRaft } else { Purpose::Raft },
         services: Services {
             raft: handler(me, &last, raft.serve()),

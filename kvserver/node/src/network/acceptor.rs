@@ -23,7 +23,7 @@ use labrpc::tcp::{Stream, answer};
 use labrpc::{LocalBoxFuture, ServiceHandler, decode, encode};
 use raft::core::Server;
 use serde::{Serialize, de::DeserializeOwned};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
@@ -55,6 +55,8 @@ pub(crate) struct Acceptor {
     /// The last reason for refusing each server. Refused servers retry several times per second, so each reason is
     /// logged only once.
     pub(crate) refused: RefCell<BTreeMap<Server, String>>,
+    /// Whether the server is shutting down, and accepts only other servers.
+    pub(crate) is_stopping: Cell<bool>,
     /// Called when another server's Raft connection ends.
     pub(crate) on_disconnect: Box<dyn Fn(Server)>,
     /// The handshake purpose of Raft connections for this server's service.
@@ -260,6 +262,9 @@ impl Acceptor {
             None => (Box::new(socket), None),
         };
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
+        if self.is_stopping.get() && hello.from.server().is_none() {
+            return handshake::refuse(&mut *stream, &NodeError::Stopping.to_string()).await.map(|()| None);
+        }
         let sent: Option<ClientExtension> = decode(&extension).ok().filter(|_| hello.from.server().is_none());
         let channel =
             if self.tls.is_some() { PeerCertificate::channel(certificate.as_ref()) } else { Channel::Plain };

@@ -91,15 +91,15 @@ impl Node for Session {
 }
 
 /// Serves etcd clients on this socket. The socket stays open after serving stops.
-pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<Sockets> {
+pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<(EtcdServer, Sockets)> {
     let (tls, book) = (node.0.tls.clone(), &node.0.book);
     let server = EtcdServer::new(&node.0.server.meter.metrics, &book.cluster, node.0.settings.me);
     if matches!(node.0.server.backend, Backend::Lab(_)) {
         tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
     }
     let listener = socket.try_clone().and_then(Listener::take)?;
-    let node = node.clone();
-    Ok(serve_sockets(listener, move |socket, _| {
+    let (service, node) = (server.clone(), node.clone());
+    let sockets = serve_sockets(listener, move |socket, _| {
         let (server, tls, node) = (server.clone(), tls.clone(), node.clone());
         Box::pin(async move {
             let (address, metrics) = (socket.peer_addr().ok(), node.0.server.meter.metrics.clone());
@@ -116,5 +116,6 @@ pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<S
                 .serve(session(PeerCertificate::channel(certificate.as_ref())), Counted(stream, traffic))
                 .await
         })
-    }))
+    });
+    Ok((service, sockets))
 }

@@ -1,9 +1,11 @@
 //! The listeners for peers and clients. More can be added at run time, because the server's host name may later resolve
 //! to a different address.
 
+use crate::etcd::EtcdServer;
 use crate::network::acceptor::Acceptor;
 use crate::network::etcd_listener;
 use crate::requests::node_service::NodeService;
+use futures::future::join_all;
 use labrpc::tcp::{Listener, Server, serve_sockets};
 use std::convert::Infallible;
 use std::net::TcpListener;
@@ -27,11 +29,12 @@ impl AddedSockets {
 pub(crate) struct Listeners {
     acceptor: Rc<Acceptor>,
     servers: Vec<Server>,
+    etcd: Vec<(EtcdServer, Server)>,
 }
 
 impl Listeners {
     pub(crate) fn open(first: Listener, acceptor: Rc<Acceptor>) -> Listeners {
-        let mut listeners = Listeners { acceptor, servers: Vec::new() };
+        let mut listeners = Listeners { acceptor, servers: Vec::new(), etcd: Vec::new() };
         listeners.serve(first);
         listeners
     }
@@ -55,7 +58,7 @@ impl Listeners {
     /// Serves etcd clients on this socket. The socket stays open after serving stops.
     pub(crate) fn serve_etcd_at(&mut self, socket: &TcpListener, node: &NodeService) {
         match etcd_listener::serve_at(socket, node) {
-            Ok(server) => self.servers.push(server),
+            Ok(server) => self.etcd.push(server),
             Err(why) => tracing::error!("cannot serve etcd clients: {why}"),
         }
     }
@@ -82,9 +85,16 @@ impl Listeners {
         }
     }
 
+    /// Turns new clients away, and asks etcd clients to leave. Completes when their calls have been answered.
+    pub(crate) async fn drain_clients(&self) {
+        self.acceptor.is_stopping.set(true);
+        self.etcd.iter().for_each(|(service, _)| service.shut_down());
+        join_all(self.etcd.iter().map(|(_, sockets)| sockets.drain())).await;
+    }
+
     /// Closes the sockets, and completes when all connections have ended.
     pub(crate) async fn stop(self) {
-        for server in self.servers {
+        for server in self.servers.into_iter().chain(self.etcd.into_iter().map(|(_, sockets)| sockets)) {
             server.stop().await;
         }
     }

@@ -3,8 +3,11 @@
 //! Only the leader tracks time, and it expires a lease through a log entry. A new leader resets the time to live (TTL)
 //! of every lease.
 //!
-//! Invariant: a lease lasts at least as long as its holder was promised, measured from the holder's request. A renewal
-//! succeeds only after a quorum has confirmed the leader, so any later leader starts its timers after the renewal.
+//! Invariants
+//! - A lease lasts at least as long as its holder was promised, measured from the holder's request. A renewal succeeds
+//!   only after a quorum has confirmed the leader, so any later leader starts its timers after the renewal.
+//! - An expiry ends only the lease that was timed, never a later one with the same ID. The entry names just the ID, and
+//!   earlier versions must be able to execute it, so the leader keeps grants of that ID from getting ahead of it.
 
 use crate::replication::rpc::NotAccepted;
 use crate::replication::store_machine::Entry;
@@ -56,6 +59,8 @@ struct Shared<M: Machine> {
     replica: Replica<M>,
     others: RefCell<BTreeMap<Server, StoreEnd>>,
     times: RefCell<Deadlines>,
+    /// The IDs that must not be granted now, because their expiry entries are about to be appended.
+    reserved: Rc<RefCell<BTreeSet<LeaseId>>>,
 }
 
 /// The expiry time of each lease.
@@ -66,7 +71,7 @@ struct Deadlines {
     ends: BTreeMap<LeaseId, Duration>,
     /// The same times in ascending order.
     order: BTreeSet<(Duration, LeaseId)>,
-    /// The leases for which an expiry entry has been proposed.
+    /// The leases whose time is up. They can no longer be renewed.
     expiring: BTreeSet<LeaseId>,
 }
 
@@ -94,7 +99,16 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         others: BTreeMap<Server, StoreEnd>,
     ) -> Self {
         let (others, times) = (RefCell::new(others), RefCell::default());
-        let leases = Leases(Rc::new(Shared { me, host: host.clone(), replica, others, times }));
+        let reserved: Rc<RefCell<BTreeSet<LeaseId>>> = Rc::default();
+        replica.set_delay_check({
+            let reserved = reserved.clone();
+            move |command| {
+                let reserved = reserved.borrow();
+                !reserved.is_empty()
+                    && Entry::decode(command).granted_lease().is_some_and(|lease| reserved.contains(&lease))
+            }
+        });
+        let leases = Leases(Rc::new(Shared { me, host: host.clone(), replica, others, times, reserved }));
         let measuring = leases.clone();
         host.spawn(Box::pin(async move { measuring.track_expiry().await }));
         leases
@@ -109,13 +123,10 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         loop {
             self.0.host.sleep_until(self.0.host.now() + CHECK_INTERVAL).await;
             let state = self.0.replica.raft().state();
-            let granted = self.0.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().granted));
+            self.update_timers();
             if state.role != Role::Leader {
                 *self.0.times.borrow_mut() = Deadlines::default();
             } else if self.0.times.borrow().term == state.term {
-                // A previous lease with the same ID may have been expiring.
-                self.0.times.borrow_mut().expiring.retain(|lease| !granted.contains(lease));
-                self.reset_ttls(granted);
                 self.expire_due(state.term).await;
             } else if self.0.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
                 // At this point, this server has executed everything that earlier leaders committed.
@@ -124,7 +135,9 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                     .replica
                     .with_log(|log| log.machine.as_mut().store.leases().map(|(id, _)| id).collect());
                 *self.0.times.borrow_mut() = Deadlines { term: state.term, ..Deadlines::default() };
-                self.reset_ttls(all);
+                for lease in all {
+                    self.reset_ttl(lease);
+                }
             }
         }
     }
@@ -133,8 +146,11 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         self.0.replica.raft().get_state() == (term, true)
     }
 
-    fn reset_ttls(&self, leases: Vec<LeaseId>) {
-        for lease in leases {
+    /// Removes the timers of revoked leases, and starts those of new ones.
+    fn update_timers(&self) {
+        for lease in self.0.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases)) {
+            self.0.times.borrow_mut().remove(lease);
+            self.0.times.borrow_mut().expiring.remove(&lease);
             self.reset_ttl(lease);
         }
     }
@@ -161,20 +177,29 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             times.expiring.extend(&due);
             due
         };
-        let end = self.0.host.now() + EXPIRY_TIMEOUT;
-        let entries: Vec<_> = due.iter().map(|lease| encode(&Entry::Ended { lease: *lease, term })).collect();
-        let ended = join_all(entries.iter().map(|entry| self.0.replica.execute(entry, end))).await;
-        let times = &mut *self.0.times.borrow_mut();
-        if times.term != term {
+        if due.is_empty() {
             return;
         }
-        for (lease, ended) in due.into_iter().zip(ended) {
-            if ended.is_ok() || self.granted_ttl(lease).is_none() {
-                times.expiring.remove(&lease);
-            } else {
-                // The entry may still be committed, so the lease can no longer be renewed. Try again at the next check.
-                times.set(lease, self.0.host.now());
-            }
+        self.0.reserved.borrow_mut().extend(&due);
+        let still_expiring = || {
+            self.update_timers();
+            due.iter()
+                .copied()
+                .filter(|lease| self.0.times.borrow().expiring.contains(lease))
+                .collect::<Vec<_>>()
+        };
+        let end = self.0.host.now() + EXPIRY_TIMEOUT;
+        // A revocation and a new grant may be on their way into the log.
+        let flushed = select(Box::pin(self.0.replica.flush()), self.0.host.sleep_until(end)).await;
+        if let Either::Left((Ok(()), _)) = flushed {
+            let expire =
+                async |lease| self.0.replica.execute(&encode(&Entry::Ended { lease, term }), end).await;
+            join_all(still_expiring().into_iter().map(expire)).await;
+        }
+        self.0.reserved.borrow_mut().clear();
+        // These entries may still be committed, so their leases cannot be renewed. Try again at the next check.
+        for lease in still_expiring() {
+            self.0.times.borrow_mut().set(lease, self.0.host.now());
         }
     }
 
@@ -240,6 +265,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     async fn confirm_leadership(&self) -> Result<(), NotAccepted> {
         self.0.replica.confirm().await?;
         let (term, leads) = self.0.replica.raft().get_state();
+        self.update_timers();
         // A newly elected leader may not be tracking the leases yet.
         if leads && self.0.times.borrow().term == term { Ok(()) } else { Err(NotAccepted::NotLeader) }
     }
@@ -254,9 +280,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let times = self.0.times.borrow();
         let left =
             times.ends.get(&lease).map(|at| at.saturating_sub(self.0.host.now()).as_secs_f64().ceil() as i64);
-        // A lease that was granted after the last check still has its full TTL.
-        let whole = |granted| if times.expiring.contains(&lease) { 0 } else { granted };
-        Ok(self.granted_ttl(lease).map(|granted| (left.unwrap_or(whole(granted)), granted)))
+        // An expiring lease has no timer.
+        Ok(self.granted_ttl(lease).map(|granted| (left.unwrap_or(0), granted)))
     }
 }
 

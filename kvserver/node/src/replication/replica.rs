@@ -61,7 +61,9 @@ struct Shared<M: Machine> {
     /// Notifies tasks that are waiting for this server to execute more entries.
     executed: Notify,
     /// Checks whether there is disk space for a command while this server is the leader.
-    has_space: OnceCell<SpaceCheck>,
+    has_space: OnceCell<CommandCheck>,
+    /// Checks whether a command must stay out of the log for the moment.
+    must_wait: OnceCell<CommandCheck>,
     /// Whether reads are confirmed through log entries. Needed if Raft cannot confirm reads because lab 3A is not
     /// implemented.
     confirms_by_entries: Cell<bool>,
@@ -72,7 +74,7 @@ struct Shared<M: Machine> {
     is_older: OnceCell<Box<dyn Fn(Server) -> bool>>,
 }
 
-type SpaceCheck = Box<dyn Fn(&[u8]) -> bool>;
+type CommandCheck = Box<dyn Fn(&[u8]) -> bool>;
 
 struct State<M: Machine> {
     log: Log<M>,
@@ -182,6 +184,7 @@ impl<M: Machine> Replica<M> {
             state: RefCell::new(state),
             executed: Notify::new(),
             has_space: OnceCell::new(),
+            must_wait: OnceCell::new(),
             confirms_by_entries: Cell::new(false),
             reads,
             proposals,
@@ -212,6 +215,13 @@ impl<M: Machine> Replica<M> {
         let _ = self.0.has_space.set(Box::new(has_space));
     }
 
+    /// Sets the function that decides whether this server, as the leader, turns a command away for now. Its sender then
+    /// retries. Only the first call has an effect.
+    pub(crate) fn set_delay_check(&self, must_wait: impl Fn(&[u8]) -> bool + 'static) {
+        // Fails if the function is already set.
+        let _ = self.0.must_wait.set(Box::new(must_wait));
+    }
+
     /// Confirms reads through log entries from now on.
     pub fn confirm_by_entries(&self) {
         self.0.confirms_by_entries.set(true);
@@ -231,7 +241,13 @@ impl<M: Machine> Replica<M> {
             }
             return Ok(());
         }
-        let (index, term) = self.raft().propose(EMPTY_ENTRY.to_vec()).await.map_err(not_accepted)?;
+        self.flush().await
+    }
+
+    /// Waits until this leader has executed every entry that it accepted before this call, committed or not.
+    pub(crate) async fn flush(&self) -> Result<(), NotAccepted> {
+        let (index, term) =
+            self.append(vec![EMPTY_ENTRY.to_vec()]).await.pop().ok_or(NotAccepted::Unknown)??;
         match select(pin!(self.wait_until_executed(index)), pin!(self.wait_for_term_end(term))).await {
             // If the term has not changed, the executed entry is the one proposed above.
             Either::Left(_) if self.raft().get_state() == (term, true) => Ok(()),

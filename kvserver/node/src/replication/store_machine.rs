@@ -38,6 +38,14 @@ impl Entry {
         if let Entry::As(_, request) = self { request } else { self }
     }
 
+    /// Returns the lease that the entry grants.
+    pub(crate) fn granted_lease(&self) -> Option<LeaseId> {
+        match self.request() {
+            Entry::Asked(Command::Grant { lease, .. } | Command::GrantNegative { lease, .. }) => Some(*lease),
+            _ => None,
+        }
+    }
+
     /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a lease.
     pub fn frees_space(&self) -> bool {
         match self {
@@ -90,8 +98,8 @@ pub struct StoreMachine {
     pub(crate) user_sessions: BTreeMap<String, Sessions>,
     /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
-    /// The leases granted since the last check for expired leases.
-    pub(crate) granted: Vec<LeaseId>,
+    /// The leases that were granted or revoked since their timers were last updated.
+    pub(crate) changed_leases: Vec<LeaseId>,
 }
 
 impl StoreMachine {
@@ -127,8 +135,10 @@ impl StoreMachine {
     pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, Refusal> {
         let before = self.store.revision();
         let answer = self.store.execute(command)?;
-        if let Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } = command {
-            self.granted.push(*lease);
+        if let Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } | Command::Revoke(lease) =
+            command
+        {
+            self.changed_leases.push(*lease);
         }
         if let Command::Auth(_) = command {
             // Every watcher checks its permission again. Sending fails if the watcher no longer exists.

@@ -37,6 +37,8 @@ pub(crate) struct StoreServer {
     pub(crate) leases: Leases<NodeMachine>,
     pub(crate) host: Rc<dyn Host>,
     pub(crate) waiting: Rc<Cell<usize>>,
+    /// Whether the server is shutting down, and refuses new requests.
+    pub(crate) is_stopping: Rc<Cell<bool>>,
     me: Server,
     /// The key/value protocol connections to the other servers.
     others: Rc<BTreeMap<Server, Remote>>,
@@ -94,7 +96,15 @@ impl StoreServer {
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
         let remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
         let others = Rc::new(kv.into_iter().map(remote).collect());
-        let server = StoreServer { replica, leases, host: host.clone(), waiting: Rc::default(), me, others };
+        let server = StoreServer {
+            replica,
+            leases,
+            host: host.clone(),
+            waiting: Rc::default(),
+            is_stopping: Rc::default(),
+            me,
+            others,
+        };
         host.spawn(Box::pin(server.clone().announce()));
         Ok(server)
     }
@@ -111,10 +121,15 @@ impl StoreServer {
 
     fn reserve_slot(&self) -> Option<WaitingSlot> {
         let waiting = self.waiting.get();
-        (waiting < MAX_WAITING).then(|| {
+        (waiting < MAX_WAITING && !self.is_stopping.get()).then(|| {
             self.waiting.set(waiting + 1);
             WaitingSlot(self.waiting.clone())
         })
+    }
+
+    /// Returns why there was no slot for a request.
+    pub(crate) fn overload_error(&self) -> protocol::NodeError {
+        if self.is_stopping.get() { protocol::NodeError::Stopping } else { protocol::NodeError::Busy }
     }
 
     fn record(&self, event: Event) {
@@ -254,7 +269,7 @@ impl StoreServer {
         {
             return Ok(Err(why));
         }
-        let _waits = self.reserve_slot().ok_or(protocol::NodeError::Busy)?;
+        let _waits = self.reserve_slot().ok_or_else(|| self.overload_error())?;
         if let Command::Do(operation) = &command
             && operation.only_reads()
         {

@@ -7,9 +7,12 @@ use kv_node::replication::{Entry, EntryResult};
 use kv_store::*;
 use labrpc::encode;
 use labrpc_sim::{Options, Outcome, Sim};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 const TTL_SECONDS: i64 = 1;
+const CLIENTS: usize = 200;
 
 /// Grants a lease, attaches a key to it, and renews it for a while. Returns the earliest time at which the lease may
 /// expire, if it was granted.
@@ -92,5 +95,63 @@ fn a_lease_lasts_as_long_as_promised_and_then_expires() {
             }
         });
         assert_eq!(outcome, Outcome::Completed, "seed {seed}");
+    }
+}
+
+/// Executes a command on a server of a healthy cluster. Returns whether the store accepted it.
+async fn execute(cluster: &Cluster, server: usize, command: Command) -> bool {
+    let (server, end) = (cluster.servers[server], cluster.sim.now() + ms(5_000));
+    let replica = cluster.server(server).expect("all servers are running").replica;
+    let result = cluster.sim.on(server.into(), replica.execute(&encode(&Entry::Asked(command)), end)).await;
+    matches!(result.expect("the cluster is healthy"), EntryResult::Store(Ok(_)))
+}
+
+/// Runs a client for each of many lease IDs. Returns the expiry entries in the log, and the leases that are left.
+fn run_clients(seed: u64, client: impl AsyncFn(&Cluster, i64) + 'static) -> (usize, usize) {
+    let sim = Sim::new(seed, Options { record: false, ..Options::default() });
+    let (world, counts) = (sim.clone(), Rc::new(Cell::new((0, 0))));
+    let result = counts.clone();
+    let (outcome, _) = sim.run(async move {
+        let cluster = Cluster::start(world, 3);
+        cluster.sim.sleep(ms(2_000)).await;
+        join_all((1..=CLIENTS).map(|lease| client(&cluster, lease as i64))).await;
+        cluster.sim.sleep(ms(3_000)).await;
+        let is_expiry = |(command, _): &&(Vec<u8>, _)| matches!(Entry::decode(command), Entry::Ended { .. });
+        let replica = cluster.server(cluster.servers[0]).expect("all servers are running").replica;
+        let leases = replica.with_machine(|machine| machine.machine.store.leases().count());
+        counts.set((cluster.executed.borrow().values().filter(is_expiry).count(), leases));
+    });
+    assert_eq!(outcome, Outcome::Completed, "seed {seed}");
+    result.get()
+}
+
+#[test]
+fn a_revoked_lease_does_not_expire() {
+    let counts = run_clients(1, async |cluster, lease| {
+        assert!(execute(cluster, 0, Command::grant(lease, TTL_SECONDS)).await);
+        cluster.sim.sleep(ms(500)).await;
+        assert!(execute(cluster, 1, Command::Revoke(lease)).await);
+    });
+    assert_eq!(counts, (0, 0));
+}
+
+#[test]
+fn an_expiry_never_ends_a_later_lease_with_the_same_id() {
+    for seed in 0..10 {
+        let (_, leases) = run_clients(seed, async |cluster, lease| {
+            let server = lease as usize % 3;
+            assert!(execute(cluster, server, Command::grant(lease, TTL_SECONDS)).await);
+            // Around the moment of the expiry, both commands are in the log, but not committed.
+            cluster.sim.sleep(ms(900 + 3 * lease as u64)).await;
+            let grant = || execute(cluster, server, Command::grant(lease, 600));
+            let (_, is_granted) = join(execute(cluster, server, Command::Revoke(lease)), grant()).await;
+            assert!(is_granted || grant().await);
+            let (server, end) = (cluster.servers[server], cluster.sim.now() + ms(5_000));
+            let leases = cluster.server(server).expect("all servers are running").leases;
+            let remaining = cluster.sim.on(server.into(), leases.remaining(lease, end)).await;
+            assert!(matches!(remaining, Ok(Some((599.., 600)))), "lease {lease}: {remaining:?}");
+            assert_eq!(cluster.sim.on(server.into(), leases.renew(vec![lease], end)).await, Ok(vec![600]));
+        });
+        assert_eq!(leases, CLIENTS, "seed {seed}");
     }
 }

@@ -6,6 +6,9 @@
 
 use crate::cluster::Program;
 use crate::{kvserver, wait_for};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_store::{Keys, Read, Refusal};
 use labrpc::process::{free_addresses, http};
 use std::io::Write;
 use std::path::Path;
@@ -58,6 +61,18 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
             assert!(response.contains(expected), "{path} {body}: {response}");
         }
         assert_eq!(call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#), !bumps);
+
+        // etcd cannot skip revisions, so in a snapshot for it, they are compacted.
+        let part = |line: &str| {
+            let blob = line.split_once(r#""blob":""#)?.1.split_once('"')?.0;
+            Some(STANDARD.decode(blob).expect("the part is base64"))
+        };
+        let file: Vec<u8> = call("maintenance/snapshot", "{}").lines().filter_map(part).flatten().collect();
+        let backup = kv_node::etcd::EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
+        let store = kv_node::replication::load(&*backup).expect("the backup is valid").machine.store;
+        let read = |revision| store.read(&Read { revision: Some(revision), ..Read::of(Keys::all()) });
+        assert_eq!(matches!(read(9), Err(Refusal::Compacted(_))), bumps);
+        assert!(read(store.revision() - 1).is_ok());
     }
 }
 

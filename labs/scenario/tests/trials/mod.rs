@@ -170,7 +170,7 @@ fn failing_runs_write_their_traces() -> Result<(), String> {
     Ok(())
 }
 
-/// The parent process stands in for cargo: only its command line matters.
+/// The parent process acts as cargo: only its command line matters.
 #[cfg(target_os = "linux")]
 fn a_filter_that_selects_no_test_is_explained() -> Result<(), String> {
     let root = temp_dir();

@@ -177,6 +177,26 @@ fn flat_objects_contain_keys_and_values() {
 }
 
 #[test]
+fn the_order_of_fields_does_not_change_what_is_imported() {
+    for (names, is_flat) in [
+        (&["key", "host"][..], true),
+        (&["value", "name", "version"], true),
+        (&["key", "value", "id"], false),
+        (&["key", "valeu"], false),
+        (&["kye", "value", "count"], false),
+    ] {
+        for first in 0..names.len() {
+            let names = [&names[first..], &names[..first]].concat();
+            let fields: Vec<_> = names.iter().map(|name| format!(r#""{name}":"x""#)).collect();
+            match entries(format!("{{{}}}", fields.join(","))) {
+                Ok(pairs) => assert!(is_flat && pairs.iter().map(|(key, _)| key).eq(&names), "{pairs:?}"),
+                Err(error) => assert!(!is_flat && error.contains("is ambiguous"), "{names:?}: {error}"),
+            }
+        }
+    }
+}
+
+#[test]
 fn lines_of_other_formats_are_not_csv() {
     for (file, format) in [
         ("ALLOWED=alice,bob\nHOSTS=h1,h2\n", None),

@@ -68,7 +68,7 @@ impl History {
     }
 
     fn into_database(self) -> Writer {
-        let Head { revision, compacted, leases, .. } = &self.head;
+        let Head { revision, compacted, gaps, leases } = &self.head;
         let mut changes = self.changes(|versions| versions.iter().collect());
         // After a restore, the current revision has no change. `etcdutl` marks such a revision in the same way.
         let marker = revision_key(*revision, 0, false);
@@ -80,11 +80,15 @@ impl History {
         };
         let mut leases: Bucket = leases.iter().map(lease).collect();
         leases.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        let compaction = |name: &str| (name.into(), Value::Raw(revision_key(*compacted, 0, false)));
-        let meta = ["finishedCompactRev", "scheduledCompactRev"]
-            .map(compaction)
-            .into_iter()
-            .filter(|_| *compacted > 0);
+        // etcd has no gaps in its history, so it must compact everything up to the last one when it starts.
+        let skipped = gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
+        let meta = [
+            ("finishedCompactRev", *compacted),
+            ("scheduledCompactRev", skipped.fold(*compacted, Revision::max)),
+        ]
+        .into_iter()
+        .filter(|(_, revision)| *revision > 0)
+        .map(|(name, revision)| (name.into(), Value::Raw(revision_key(revision, 0, false))));
         let mut buckets = self.auth.as_ref().map(users::buckets).unwrap_or_default();
         buckets.extend([("key", changes), ("lease", leases), ("meta", meta.collect())]);
         Writer::new(buckets)

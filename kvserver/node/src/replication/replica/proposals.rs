@@ -219,17 +219,22 @@ impl<M: Machine> Replica<M> {
 
     /// Appends entries to the log if this server is the leader.
     pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<Proposed> {
-        let check = self.0.has_space.get().filter(|_| self.raft().get_state().1);
-        let fits = |entry: &Vec<u8>| {
-            check.is_none_or(|has_space| decode_entry(entry).is_none_or(|(_, command)| has_space(command)))
+        let has_space = self.0.has_space.get().filter(|_| self.raft().get_state().1);
+        let refusal = |entry: &Vec<u8>| {
+            let (_, command) = decode_entry(entry)?;
+            if has_space.is_some_and(|has_space| !has_space(command)) {
+                return Some(NotAccepted::NoSpace);
+            }
+            // Servers of every version retry after this refusal.
+            self.0.must_wait.get().filter(|must_wait| must_wait(command)).map(|_| NotAccepted::NotLeader)
         };
-        let fitting: Vec<bool> = entries.iter().map(fits).collect();
-        let entries = entries.into_iter().zip(&fitting).filter_map(|(entry, fits)| fits.then_some(entry));
-        let mut results = self.raft().propose_all(entries).await.into_iter();
-        let result = |fits: bool| match fits.then(|| results.next()).flatten() {
-            Some(result) => result.map_err(not_accepted),
-            None => Err(NotAccepted::NoSpace),
+        let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
+        let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());
+        let mut results = self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
+        let result = |refusal| match refusal {
+            Some(refusal) => Err(refusal),
+            None => results.next().ok_or(NotAccepted::Unknown)?.map_err(not_accepted),
         };
-        fitting.into_iter().map(result).collect()
+        refusals.into_iter().map(result).collect()
     }
 }

@@ -11,13 +11,13 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Why a call failed: the code and the message.
+/// Why a call failed: the code and the message. The code is `u16::MAX` if the server has not responded.
 pub(crate) type CallError = (u16, String);
 
 /// A connection to a server.
 pub(crate) struct Client(SendRequest<Bytes>);
 
-fn framed(message: &impl Message) -> Bytes {
+pub(crate) fn framed(message: &impl Message) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_u8(0);
     bytes.put_u32(message.encoded_len() as u32);
@@ -77,16 +77,24 @@ impl Client {
 
     /// Like `open`, with metadata.
     pub(crate) async fn open_with(&self, method: &str, metadata: &[(&str, &str)]) -> Stream {
+        self.try_open(method, metadata).await.expect("the connection is open")
+    }
+
+    /// Like `open_with`. Returns an error if the server accepts no more calls on this connection.
+    pub(crate) async fn try_open(
+        &self,
+        method: &str,
+        metadata: &[(&str, &str)],
+    ) -> Result<Stream, h2::Error> {
         let mut request =
             Request::post(format!("http://etcd/{method}")).header("content-type", "application/grpc");
         for (name, value) in metadata {
             request = request.header(*name, *value);
         }
-        let mut sender = self.0.clone().ready().await.expect("the connection is open");
-        let (response, questions) = sender
-            .send_request(request.body(()).expect("the path is valid"), false)
-            .expect("the connection is open");
-        Stream { response: Some(response), questions, answers: None, read: BytesMut::new() }
+        let mut sender = self.0.clone().ready().await?;
+        let (response, questions) =
+            sender.send_request(request.body(()).expect("the path is valid"), false)?;
+        Ok(Stream { response: Some(response), questions, answers: None, read: BytesMut::new() })
     }
 
     /// Makes a unary call.
@@ -133,10 +141,16 @@ impl Stream {
         self.questions.send_data(framed(question), false).expect("the connection is open");
     }
 
+    /// Sends bytes as they are, and ends the request.
+    pub(crate) fn send_body(&mut self, body: Vec<u8>) {
+        self.questions.send_data(body.into(), true).expect("the connection is open");
+    }
+
     /// Returns the next response, or `None` if the stream ended successfully.
     pub(crate) async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, CallError> {
-        if let Some(response) = self.response.take() {
-            let response = response.await.expect("the server answers");
+        if let Some(response) = &mut self.response {
+            let response = response.await.map_err(|error| (u16::MAX, error.to_string()))?;
+            self.response = None;
             if let Some(why) = call_error(response.headers()) {
                 return Err(why);
             }

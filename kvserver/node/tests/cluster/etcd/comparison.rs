@@ -1,7 +1,10 @@
 //! Comparison with etcd itself: both servers receive the same random requests, over gRPC and as JSON, and must return
-//! the same responses, errors and events.
+//! the same responses, errors and events. Ours is a cluster, and each request goes to another of its servers.
 //!
 //! `kvserver/etcd/clients/install-etcd` installs the right version.
+
+mod leases;
+mod watches;
 
 use super::client::{CallError, Client, json, json_with};
 use super::random;
@@ -14,10 +17,12 @@ use labrpc::process::{Process, free_addresses};
 use prost::Message;
 use serde::Serialize;
 use serde_json::Value;
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::fs::File;
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const USERS: [&str; 4] = ["root", "ann", "bob", "cem"];
@@ -55,6 +60,9 @@ impl Etcd {
 struct ServerPair {
     addresses: [SocketAddr; 2],
     clients: [Client; 2],
+    /// The other servers of our cluster, in the order of their turns.
+    others: VecDeque<(SocketAddr, Client)>,
+    watch_streams: Vec<watches::StreamPair>,
     compared: usize,
     /// The revision that was current at the last compaction.
     last_compaction: i64,
@@ -101,7 +109,56 @@ fn has_inverted_range(request: &Value) -> bool {
     }
 }
 
+/// Whether a transaction asks for stale data.
+fn is_serializable(txn: &TxnRequest) -> bool {
+    let operations = || txn.success.iter().chain(&txn.failure);
+    let accepts_stale =
+        |operation: &RequestOp| operation.request_range.as_ref().is_some_and(|range| range.serializable);
+    operations().count() > 0 && operations().all(accepts_stale)
+}
+
 impl ServerPair {
+    async fn connect(ours: &[Server], etcd: &Etcd) -> ServerPair {
+        let mut others = VecDeque::new();
+        for server in ours {
+            testkit::wait_until("a leader", || {
+                json(server.address, "lease/leases", &LeaseLeasesRequest {}).is_ok()
+            });
+            others.push_back((server.address, Client::connect(server.address).await));
+        }
+        let (address, client) = others.pop_front().expect("there is a server");
+        ServerPair {
+            addresses: [address, etcd.address],
+            clients: [client, Client::connect(etcd.address).await],
+            others,
+            watch_streams: Vec::new(),
+            compared: 0,
+            last_compaction: 0,
+            tokens: None,
+            last_error: None,
+        }
+    }
+
+    /// Switches to the next of our servers.
+    fn rotate(&mut self) {
+        let Some((address, client)) = self.others.front_mut() else { return };
+        std::mem::swap(address, &mut self.addresses[0]);
+        std::mem::swap(client, &mut self.clients[0]);
+        self.others.rotate_left(1);
+    }
+
+    /// Compares all keys, and returns the revision. Afterwards, even a stale read from our current server is up to date.
+    async fn compare_keys(&mut self) -> i64 {
+        let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
+        self.ask::<RangeResponse>("etcdserverpb.KV/Range", &all).await
+    }
+
+    async fn catch_up_if(&mut self, may_be_stale: bool) {
+        if may_be_stale && !self.others.is_empty() {
+            self.compare_keys().await;
+        }
+    }
+
     /// Sends a gRPC request to both servers and checks that the responses are equal.
     async fn ask<A>(&mut self, method: &str, question: &(impl Message + Debug)) -> i64
     where
@@ -153,7 +210,10 @@ impl ServerPair {
         let choice = chance.u8(..100);
         if choice == 0 && compacts {
             self.last_compaction = last;
+            // A watch that is behind would end.
+            self.compare_watches().await;
         }
+        self.rotate();
         match choice {
             0 if compacts => ask!(
                 "KV/Compact",
@@ -178,6 +238,7 @@ impl ServerPair {
             ),
             // Right after a compaction, etcd responds with the hash from before it.
             9 if last > self.last_compaction => {
+                self.catch_up_if(true).await;
                 ask!(
                     "Maintenance/HashKV",
                     "maintenance/hashkv",
@@ -186,13 +247,19 @@ impl ServerPair {
                 )
             }
             9..12 => ask!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {}),
-            12..40 => ask!("KV/Range", "kv/range", RangeResponse, random::range(chance, last)),
+            12..40 => {
+                let range = random::range(chance, last);
+                self.catch_up_if(range.serializable).await;
+                ask!("KV/Range", "kv/range", RangeResponse, range)
+            }
             40..55 => ask!("KV/Put", "kv/put", PutResponse, random::put(chance)),
             55..65 => ask!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(chance)),
             _ => {
                 let txn = std::iter::repeat_with(|| random::txn(chance, last, 0))
                     .find(|txn| !may_crash_etcd(txn, &mut Vec::new()));
-                ask!("KV/Txn", "kv/txn", TxnResponse, txn.expect("the iterator is endless"))
+                let txn = txn.expect("the iterator is endless");
+                self.catch_up_if(is_serializable(&txn)).await;
+                ask!("KV/Txn", "kv/txn", TxnResponse, txn)
             }
         }
     }
@@ -268,97 +335,44 @@ impl ServerPair {
         assert_eq!(ours.as_ref().err(), theirs.as_ref().err(), "login of {name}");
         Some([ours.ok()?, theirs.ok()?].map(|answer| answer["token"].as_str().expect("a token").to_owned()))
     }
-
-    /// Starts a random watch on both servers, and checks that both accept it or refuse it for the same reason.
-    async fn compare_watch(&self, chance: &mut Rng) {
-        let RangeRequest { key, range_end, .. } = random::range(chance, 0);
-        // For a watch without an upper bound, etcd checks only the permission for the first key.
-        if *range_end == [0] {
-            return;
-        }
-        let create_request = Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
-        let (request, mut answers) = (WatchRequest { create_request, ..WatchRequest::default() }, Vec::new());
-        if has_inverted_range(&serde_json::json!(request)) {
-            return;
-        }
-        for (side, client) in self.clients.iter().enumerate() {
-            let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
-            let mut stream = client.open_with("etcdserverpb.Watch/Watch", token.as_slice()).await;
-            stream.send_message(&request);
-            let answer = stream.next::<WatchResponse>().await;
-            answers.push(answer.map(|answer| answer.map(|answer| WatchResponse { header: None, ..answer })));
-            stream.cancel();
-        }
-        assert_eq!(answers[0], answers[1], "{request:?}");
-    }
-
-    /// Compares all events from revision `from` to `last`.
-    async fn compare_events(&self, from: i64, last: i64) {
-        let mut told = Vec::new();
-        for client in &self.clients {
-            let mut stream = client.open("etcdserverpb.Watch/Watch").await;
-            let (key, range_end) = (vec![0].into(), vec![0].into());
-            let create = WatchCreateRequest {
-                key,
-                range_end,
-                start_revision: from,
-                prev_kv: true,
-                ..WatchCreateRequest::default()
-            };
-            stream.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
-            let mut events: Vec<Event> = Vec::new();
-            let revision = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
-            while events.last().is_none_or(|event| revision(event) < last) {
-                let answer: WatchResponse =
-                    stream.next().await.expect("the stream continues").expect("there are more events");
-                assert!(!answer.canceled, "{answer:?}");
-                events.extend(answer.events);
-            }
-            told.push(events);
-        }
-        assert!(told[0].len() > 1_000);
-        assert_eq!(told[0], told[1]);
-    }
 }
 
+/// Compares one seed, and further ones until `RAFTLAB_COMPARISON_MINUTES` have passed.
 #[test]
 #[ignore = "needs etcd: cargo test -p kv-node -- --ignored etcd"]
 fn responses_match_etcd() {
-    const REQUESTS: usize = 100_000;
-    /// The number of requests at the end of the run whose events are also compared. Their revisions are not compacted.
-    const COMPARED_REQUESTS: usize = 10_000;
-    let (server, etcd, chance) = (Server::start(), Etcd::start(), &mut Rng::with_seed(1));
-    let addresses = [server.address, etcd.address];
-    let compare = async {
-        let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
-        let (mut both, mut last, mut kept) = (
-            ServerPair {
-                addresses,
-                clients,
-                compared: 0,
-                last_compaction: 0,
-                tokens: None,
-                last_error: None,
-            },
-            1,
-            0,
-        );
-        for step in 0..REQUESTS {
-            if step % 10_000 == 0 {
-                println!("{step} requests, revision {last}");
-            }
-            // JSON is used less often, because each JSON request opens a new connection.
-            let as_json = chance.u8(..4) == 0;
-            let compacts = step < REQUESTS - COMPARED_REQUESTS;
-            last = last.max(both.step(chance, last, as_json, compacts).await);
-            if compacts {
-                kept = last;
-            }
+    let minutes =
+        std::env::var("RAFTLAB_COMPARISON_MINUTES").map_or(0, |text| text.parse().expect("a number"));
+    let end = Instant::now() + Duration::from_secs(60 * minutes);
+    for seed in (1..).take_while(|seed| *seed == 1 || Instant::now() < end) {
+        let (servers, etcd) = (Server::start_all::<3>(|_, _| {}), Etcd::start());
+        labrpc::real::run(compare_responses(&servers, &etcd, seed)).expect("the runtime starts");
+    }
+}
+
+async fn compare_responses(servers: &[Server], etcd: &Etcd, seed: u64) {
+    const STEPS: usize = 30_000;
+    let (chance, mut last) = (&mut Rng::with_seed(seed), 1);
+    let mut both = ServerPair::connect(servers, etcd).await;
+    both.open_watch_streams().await;
+    for step in 1..=STEPS {
+        // JSON is used less often, because each JSON request opens a new connection.
+        let as_json = chance.u8(..4) == 0;
+        last = last.max(both.step(chance, last, as_json, true).await);
+        if chance.u8(..50) == 0 {
+            both.change_watches(chance, last).await;
         }
-        println!("{} of {REQUESTS} requests were compared, up to revision {last}", both.compared);
-        both.compare_events(kept + 1, last).await;
-    };
-    labrpc::real::run(compare).expect("the runtime starts");
+        if step % 5_000 == 0 {
+            last = both.compare_expiry(chance).await;
+        }
+    }
+    both.compare_watches().await;
+    let events: usize = both.watch_streams.iter().map(|streams| streams.compared).sum();
+    println!(
+        "seed {seed}: {} requests and {events} events were compared, up to revision {last}",
+        both.compared
+    );
+    assert!(events > 1_000);
 }
 
 #[test]
@@ -366,17 +380,8 @@ fn responses_match_etcd() {
 fn permissions_match_etcd() {
     const REQUESTS: usize = 30_000;
     let (server, etcd, chance) = (Server::start(), Etcd::start(), &mut Rng::with_seed(2));
-    let addresses = [server.address, etcd.address];
     let compare = async {
-        let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
-        let mut both = ServerPair {
-            addresses,
-            clients,
-            compared: 0,
-            last_compaction: 0,
-            tokens: None,
-            last_error: None,
-        };
+        let mut both = ServerPair::connect(std::slice::from_ref(&server), &etcd).await;
         let (mut tokens, mut last, mut denied, mut allowed) = (USERS.map(|_| None), 1, 0, 0);
         for _ in 0..REQUESTS {
             let (manages, as_json) = (chance.u8(..5) == 0, chance.u8(..4) == 0);
@@ -390,7 +395,7 @@ fn permissions_match_etcd() {
             match chance.u8(..100) {
                 _ if manages => both.manage_users(chance, as_json).await,
                 0..4 => {
-                    both.compare_watch(chance).await;
+                    both.compare_watch_permission(chance).await;
                     continue;
                 }
                 _ => last = last.max(both.step(chance, last, as_json, true).await),

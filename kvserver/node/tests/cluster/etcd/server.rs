@@ -13,7 +13,8 @@ pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     /// The address for other servers.
     pub(crate) peer_address: String,
-    _node: Node,
+    settings: Settings,
+    pub(crate) node: Option<Node>,
     _folder: TempDir,
 }
 
@@ -55,11 +56,27 @@ impl Server {
         settings.fsync = false;
         change(&mut settings);
         let peer_address = settings.listen.clone();
-        let node = Node::start(settings).expect("the server starts");
-        node.etcd_sockets()
-            .send(TcpListener::bind(address).expect("the port is free"))
-            .expect("the server is running");
-        Server { address, peer_address, _node: node, _folder: folder }
+        let mut server = Server { address, peer_address, settings, node: None, _folder: folder };
+        server.restart();
+        server
+    }
+
+    pub(crate) fn restart(&mut self) {
+        let node = Node::start(self.settings.clone()).expect("the server starts");
+        let socket = TcpListener::bind(self.address).expect("the port is free");
+        node.etcd_sockets().send(socket).expect("the server is running");
+        self.node = Some(node);
+    }
+
+    pub(crate) fn stop(&mut self) {
+        self.node.take().expect("the server is running").stop().expect("the server has not failed");
+    }
+
+    pub(crate) async fn wait_for_loss_of_leader(&self) {
+        let client = self.node.as_ref().expect("the server is running").client();
+        while client.status(labrpc::context()).await.expect("the server is running").leader.is_some() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 }
 

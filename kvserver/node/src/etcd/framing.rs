@@ -1,0 +1,123 @@
+//! gRPC's messages in a body. Each has a prefix of five bytes: a compression flag and the length.
+
+use crate::etcd::exchange::RequestStream;
+use crate::etcd::status::{Code, Status};
+use bytes::{Buf, Bytes, BytesMut};
+use flate2::read::MultiGzDecoder;
+use h2::RecvStream;
+use http::{HeaderMap, HeaderName};
+use prost::Message;
+use serde::de::DeserializeOwned;
+use std::io::Read;
+
+pub(super) const PREFIX_BYTES: usize = 5;
+/// The maximum size of a received message, before and after decompression, as in etcd.
+const MAX_MESSAGE_BYTES: usize = 2 << 20;
+
+const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+
+/// The messages from a caller.
+pub(super) struct Body {
+    stream: RecvStream,
+    buffer: BytesMut,
+    /// Whether messages may be compressed.
+    is_gzip: bool,
+}
+
+impl Body {
+    /// Returns an error if the headers name an unsupported compression.
+    pub(super) fn new(headers: &HeaderMap, stream: RecvStream) -> Result<Body, Status> {
+        let is_gzip = match headers.get(ENCODING) {
+            Some(name) if name == "gzip" => true,
+            Some(name) if name != "identity" => {
+                let message = format!("grpc: Decompressor is not installed for grpc-encoding {name:?}");
+                return Err(Status::new(Code::Unimplemented, message));
+            }
+            _ => false,
+        };
+        Ok(Body { stream, buffer: BytesMut::new(), is_gzip })
+    }
+
+    /// Returns the next message if it has been fully received.
+    fn take_message(&mut self) -> Result<Option<Bytes>, Status> {
+        let Some((&[flag, length @ ..], rest)) = self.buffer.split_first_chunk::<PREFIX_BYTES>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(length) as usize;
+        if length > MAX_MESSAGE_BYTES {
+            let message =
+                format!("grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})");
+            return Err(Status::new(Code::ResourceExhausted, message));
+        }
+        if rest.len() < length {
+            return Ok(None);
+        }
+        self.buffer.advance(PREFIX_BYTES);
+        let message = self.buffer.split_to(length).freeze();
+        match flag {
+            0 => Ok(Some(message)),
+            1 if self.is_gzip => decompress(&message).map(Some),
+            1 => Err(malformed("compressed flag set with identity or empty encoding")),
+            _ => Err(malformed(format!("received unexpected payload format {flag}"))),
+        }
+    }
+}
+
+fn malformed(cause: impl std::fmt::Display) -> Status {
+    Status::new(Code::Internal, format!("grpc: {cause}"))
+}
+
+fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
+    let mut message = Vec::new();
+    let read = MultiGzDecoder::new(compressed).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message);
+    read.map_err(|error| malformed(format!("failed to decompress the received message: {error}")))?;
+    if message.len() > MAX_MESSAGE_BYTES {
+        let message =
+            format!("grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}");
+        return Err(Status::new(Code::ResourceExhausted, message));
+    }
+    Ok(message.into())
+}
+
+impl RequestStream for Body {
+    async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
+        loop {
+            if let Some(message) = self.take_message()? {
+                let decoded = M::decode(message);
+                return decoded
+                    .map(Some)
+                    .map_err(|error| malformed(format!("error unmarshalling request: {error}")));
+            }
+            let piece = match self.stream.data().await {
+                Some(piece) => piece.map_err(|_| Status::disconnected())?,
+                None if self.buffer.is_empty() => return Ok(None),
+                None => return Err(malformed("the request ends in the middle of a message")),
+            };
+            self.stream.flow_control().release_capacity(piece.len()).map_err(|_| Status::disconnected())?;
+            if self.buffer.is_empty() {
+                // Usually a message arrives in one piece and need not be copied.
+                self.buffer = piece.into();
+            } else {
+                self.buffer.extend_from_slice(&piece);
+            }
+        }
+    }
+
+    async fn single<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
+        self.next().await?.ok_or_else(|| malformed("the request contains no message"))
+    }
+}
+
+/// Encodes messages, each with its prefix. `length` is their total length.
+pub(super) fn framed(answers: &[impl Message], length: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(answers.len() * PREFIX_BYTES + length);
+    for answer in answers {
+        let start = bytes.len() + PREFIX_BYTES;
+        bytes.resize(start, 0);
+        // `encode` would compute the length again.
+        answer.encode_raw(&mut bytes);
+        let length = (bytes.len() - start) as u32;
+        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
+    }
+    bytes.into()
+}

@@ -1,0 +1,183 @@
+//! Streams on which watches come and go. Each of our servers has one, paired with a stream to etcd.
+
+use super::super::client::Stream;
+use super::{ServerPair, has_inverted_range, random};
+use fastrand::Rng;
+use kv_node::etcd::messages::*;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+
+/// etcd reports progress only on a stream that has a watch, so this one always exists.
+const PERMANENT_WATCH: i64 = 0;
+
+/// What a watch has received. How events are grouped into responses is up to the server.
+#[derive(Debug, PartialEq)]
+enum Notification {
+    Event(Box<Event>),
+    Compacted(i64),
+}
+
+struct WatchStream {
+    stream: Stream,
+    active: BTreeSet<i64>,
+    cancelling: BTreeSet<i64>,
+    /// The notifications since the last comparison.
+    received: BTreeMap<i64, Vec<Notification>>,
+}
+
+impl WatchStream {
+    async fn receive(&mut self) -> WatchResponse {
+        let response: WatchResponse =
+            self.stream.next().await.expect("no error").expect("the stream continues");
+        let id = response.watch_id;
+        assert!(
+            response.events.is_empty() || self.active.contains(&id),
+            "an unknown watch has events: {response:?}"
+        );
+        for event in &response.events {
+            self.received.entry(id).or_default().push(Notification::Event(Box::new(event.clone())));
+        }
+        if response.compact_revision > 0 {
+            self.received.entry(id).or_default().push(Notification::Compacted(response.compact_revision));
+            self.cancel(id);
+        } else if response.canceled {
+            self.cancelling.remove(&id);
+        } else if response.created {
+            self.active.insert(id);
+        }
+        response
+    }
+
+    async fn create(&mut self, request: WatchCreateRequest) -> WatchResponse {
+        self.stream.send_message(&WatchRequest { create_request: Some(request), ..WatchRequest::default() });
+        loop {
+            let response = self.receive().await;
+            if response.created {
+                return WatchResponse { header: None, ..response };
+            }
+        }
+    }
+
+    fn cancel(&mut self, watch_id: i64) {
+        self.active.remove(&watch_id);
+        self.cancelling.insert(watch_id);
+        let cancel_request = Some(WatchCancelRequest { watch_id });
+        self.stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
+    }
+
+    /// Receives everything up to this revision.
+    async fn catch_up(&mut self, revision: i64) {
+        let (start, mut progress) = (Instant::now(), 0);
+        while progress < revision || !self.cancelling.is_empty() {
+            assert!(
+                start.elapsed() < testkit::TIMEOUT,
+                "the watches are stuck at revision {progress} of {revision}"
+            );
+            let progress_request = Some(WatchProgressRequest {});
+            self.stream.send_message(&WatchRequest { progress_request, ..WatchRequest::default() });
+            // etcd ignores the request while a watch is behind.
+            while let Ok(response) = timeout(Duration::from_millis(50), self.receive()).await {
+                if response.watch_id == -1 {
+                    progress = response.header.expect("the header is set").revision;
+                    break;
+                }
+            }
+        }
+    }
+}
+
+pub(super) struct StreamPair {
+    sides: Vec<WatchStream>,
+    /// The number of events that have been compared.
+    pub(super) compared: usize,
+}
+
+impl ServerPair {
+    pub(super) async fn open_watch_streams(&mut self) {
+        for _ in 0..=self.others.len() {
+            self.rotate();
+            let mut sides = Vec::new();
+            for client in &self.clients {
+                let (stream, (active, cancelling, received)) =
+                    (client.open("etcdserverpb.Watch/Watch").await, Default::default());
+                let mut side = WatchStream { stream, active, cancelling, received };
+                let (key, range_end) = (vec![0].into(), vec![0].into());
+                let all =
+                    WatchCreateRequest { key, range_end, prev_kv: true, ..WatchCreateRequest::default() };
+                assert_eq!(side.create(all).await.watch_id, PERMANENT_WATCH);
+                sides.push(side);
+            }
+            self.watch_streams.push(StreamPair { sides, compared: 0 });
+        }
+    }
+
+    /// Checks that all watches have received the same.
+    pub(super) async fn compare_watches(&mut self) {
+        if self.watch_streams.is_empty() {
+            return;
+        }
+        let revision = self.compare_keys().await;
+        for StreamPair { sides, compared } in &mut self.watch_streams {
+            for side in sides.iter_mut() {
+                side.catch_up(revision).await;
+            }
+            let [ours, theirs] = [0, 1].map(|side| std::mem::take(&mut sides[side].received));
+            for id in ours.keys().chain(theirs.keys()) {
+                assert_eq!(ours.get(id), theirs.get(id), "watch {id}, up to revision {revision}");
+            }
+            *compared += ours.values().map(Vec::len).sum::<usize>();
+        }
+    }
+
+    /// Creates or cancels a watch on one of the streams.
+    pub(super) async fn change_watches(&mut self, chance: &mut Rng, last: i64) {
+        let which = chance.usize(..self.watch_streams.len());
+        let mut active =
+            self.watch_streams[which].sides[0].active.iter().copied().filter(|id| *id != PERMANENT_WATCH);
+        if let Some(id) = active.nth(chance.usize(..12)) {
+            self.compare_watches().await;
+            self.watch_streams[which].sides.iter_mut().for_each(|side| side.cancel(id));
+        } else {
+            let RangeRequest { key, range_end, .. } = random::range(chance, 0);
+            let (starts_earlier, names_id) = (chance.u8(..4) == 0, chance.bool());
+            let earlier = (last - chance.i64(0..200)).max(1);
+            let request = WatchCreateRequest {
+                key,
+                range_end,
+                start_revision: if starts_earlier { earlier } else { 0 },
+                filters: (0..2).filter(|_| chance.u8(..5) == 0).collect(),
+                prev_kv: chance.bool(),
+                watch_id: if names_id { chance.i64(1..10) } else { 0 },
+                ..WatchCreateRequest::default()
+            };
+            let sides = &mut self.watch_streams[which].sides;
+            let ours = sides[0].create(request.clone()).await;
+            assert_eq!(ours, sides[1].create(request.clone()).await, "{request:?}");
+        }
+        self.compare_watches().await;
+    }
+
+    /// Starts a random watch on both servers, and checks that both accept it or refuse it for the same reason.
+    pub(super) async fn compare_watch_permission(&self, chance: &mut Rng) {
+        let RangeRequest { key, range_end, .. } = random::range(chance, 0);
+        // For a watch without an upper bound, etcd checks only the permission for the first key.
+        if *range_end == [0] {
+            return;
+        }
+        let create_request = Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
+        let (request, mut answers) = (WatchRequest { create_request, ..WatchRequest::default() }, Vec::new());
+        if has_inverted_range(&serde_json::json!(request)) {
+            return;
+        }
+        for (side, client) in self.clients.iter().enumerate() {
+            let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
+            let mut stream = client.open_with("etcdserverpb.Watch/Watch", token.as_slice()).await;
+            stream.send_message(&request);
+            let answer = stream.next::<WatchResponse>().await;
+            answers.push(answer.map(|answer| answer.map(|answer| WatchResponse { header: None, ..answer })));
+            stream.cancel();
+        }
+        assert_eq!(answers[0], answers[1], "{request:?}");
+    }
+}
