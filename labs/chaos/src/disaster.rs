@@ -19,22 +19,6 @@ use tracecheck::linear::{Budget, Verdict, check};
 /// How long a server from the old cluster tries to rejoin.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The position of a log's last entry. As in Raft's elections, the term counts before the index: a deposed leader can
-/// have a long log that is missing committed entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LastEntry {
-    term: u64,
-    index: u64,
-}
-
-impl LastEntry {
-    /// Finds the position in the output of `kvserver recover`.
-    pub(crate) fn find_in(output: &str) -> Option<LastEntry> {
-        let (index, rest) = output.split_once("last log entry is at index ")?.1.split_once(", term ")?;
-        Some(LastEntry { term: rest.split_once('.')?.0.parse().ok()?, index: index.parse().ok()? })
-    }
-}
-
 /// What was observed after the disks were lost.
 pub(crate) struct Disaster {
     /// When the last of these disks was lost, in nanoseconds since the clients started.
@@ -292,22 +276,12 @@ fn try_rejoin(
 
 #[cfg(test)]
 mod tests {
-    use super::{LastEntry, fewest_writes};
+    use super::fewest_writes;
 
     #[test]
     fn only_the_keys_of_one_transaction_count_as_one_write() {
         let writes = |keys: [&str; 4]| fewest_writes(&Vec::from_iter(&keys.map(str::to_owned)));
         assert_eq!(writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
         assert_eq!(writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
-    }
-
-    #[test]
-    fn a_higher_term_beats_a_longer_log() {
-        let last = |index, term| {
-            let output = format!("Its last log entry is at index {index}, term {term}. Writes that");
-            LastEntry::find_in(&output).expect("the output has a position")
-        };
-        assert!(last(90, 10) > last(700, 9));
-        assert!(last(100, 10) > last(90, 10));
     }
 }

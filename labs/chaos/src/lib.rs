@@ -29,6 +29,7 @@ mod fault;
 mod finding;
 mod hosts;
 mod judge;
+mod last_entry;
 mod lesson;
 mod loss;
 mod missed_writes;

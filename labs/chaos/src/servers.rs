@@ -6,8 +6,8 @@
 //! - A server that stops unexpectedly is detected and restarted.
 
 use crate::copies;
-use crate::disaster::LastEntry;
 use crate::hosts::Host;
+use crate::last_entry::LastEntry;
 use labrpc::process::Process;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};

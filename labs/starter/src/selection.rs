@@ -23,7 +23,7 @@ const GRADED_TESTS: &str = "tests/labs/";
 /// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
 /// are in modules named `kit`.
 const REPLACEMENTS: [(&str, &str); 3] =
-    [("\npub(crate) mod kit;\n", "\n"), ("\nmod kit;\n", "\n"), ("kit::tests()", "Vec::new()")];
+    [("\npub(crate) mod kit;\n", ""), ("\nmod kit;\n", "\n"), ("kit::tests()", "Vec::new()")];
 
 /// Returns the files that students get, unchanged except for [`REPLACEMENTS`].
 pub(crate) fn select(course: &Files) -> Files {

@@ -67,9 +67,12 @@ fn is_due(turn: &Turn) -> bool {
     turn.me == Server(3) && turn.round == ROUND
 }
 
+// A loop with a condition has instructions without a line number, so its reported location would vary.
+#[expect(clippy::empty_loop)]
 async fn endless(turn: Turn) -> u64 {
-    let waiting = is_due(&turn);
-    while black_box(waiting) {}
+    if is_due(&turn) {
+        loop {}
+    }
     turn.round
 }
 
