@@ -25,10 +25,10 @@ macro_rules! tests {
     };
 }
 
-/// What a test lacks. It unwinds the test like a panic.
+/// A missing prerequisite. It unwinds the test like a panic.
 struct Missing(String);
 
-/// Ends the test because something is missing on this machine. `reason` says what, for example "git is not installed". Outside
+/// Ends the test because a prerequisite is missing, with a reason such as "git is not installed". Outside
 /// [`run`], the test fails.
 pub fn missing(reason: impl std::fmt::Display) -> ! {
     resume_unwind(Box::new(Missing(reason.to_string())))

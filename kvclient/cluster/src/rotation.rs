@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// server answers the probe immediately.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long a server that refuses requests because it is shutting down usually keeps its connections open, at most.
+/// How long writes avoid a server that is shutting down. By then, it has usually closed its connections.
 const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The servers, and whether each failed to respond last time. Unresponsive servers are tried last.

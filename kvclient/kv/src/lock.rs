@@ -74,7 +74,7 @@ async fn wait_for_turn(
 ) -> Result<(), Failure> {
     let end = patience.map(|patience| (patience, Instant::now() + patience));
     let mut reported = false;
-    // One read must show both that nobody is ahead and that this client's own key still exists.
+    // Check in a single read that this client's key still exists and is first in the queue.
     let own_and_previous = Read {
         created: (None, Some(place.created)),
         order: Some((Field::Created, true)),

@@ -152,7 +152,7 @@ async fn operate_store(
     let Some(done) =
         server.run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT)).await
     else {
-        return Err(store.overload_error());
+        return Err(store.rejection_error());
     };
     let outcome = done.map_err(to_client_error)?;
     if is_too_long(&request.call, &outcome) {

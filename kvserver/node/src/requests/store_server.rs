@@ -127,8 +127,8 @@ impl StoreServer {
         })
     }
 
-    /// Returns why there was no slot for a request.
-    pub(crate) fn overload_error(&self) -> protocol::NodeError {
+    /// Returns the error for a request that did not get a slot.
+    pub(crate) fn rejection_error(&self) -> protocol::NodeError {
         if self.is_stopping.get() { protocol::NodeError::Stopping } else { protocol::NodeError::Busy }
     }
 
@@ -269,7 +269,7 @@ impl StoreServer {
         {
             return Ok(Err(why));
         }
-        let _waits = self.reserve_slot().ok_or_else(|| self.overload_error())?;
+        let _waits = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
         if let Command::Do(operation) = &command
             && operation.only_reads()
         {
