@@ -5,9 +5,9 @@
 //! `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p raft golden` updates them. To add one, create an empty file named after a
 //! scenario.
 
-use crate::script::role_word;
 use labrpc::schema::Record;
 use raft::core::Server;
+use raft_explore::language::role_word;
 use scenario::{Ending, ExtraTest, Run, Scenario};
 use std::fmt::Write;
 use std::fs;

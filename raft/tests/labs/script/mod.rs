@@ -85,7 +85,7 @@ mod traffic;
 mod world;
 
 pub(crate) use from_run::from_run;
-pub(crate) use raft_explore::language::{Script, role_word};
+pub(crate) use raft_explore::language::Script;
 pub(crate) use world::{play, run};
 
 use raft_explore::language::{message, step, words};
