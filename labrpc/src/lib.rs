@@ -19,6 +19,7 @@ mod host;
 mod jsonl;
 mod packet;
 mod printed;
+pub mod private;
 pub mod process;
 pub mod real;
 mod recorder;

@@ -19,7 +19,6 @@ use labrpc::tcp::{self, Connection, Listener};
 use labrpc::{End, Host, JsonLines, Recorder, ServiceHandler};
 use raft::core::{Config, Durability, Role, Server};
 use raft::{Delivery, MAX_COMMAND_BYTES, ProposeError, Raft, RaftEnd, RaftRpc};
-use std::fs::File;
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -65,7 +64,7 @@ fn main() -> anyhow::Result<()> {
     let disk = FileDisk::open(&args.data)?;
     let trace = trace_file(&args.trace, disk.incarnation());
     // If the file already exists, it holds the trace of another cluster with the same name.
-    let file = File::create_new(&trace);
+    let file = labrpc::private::options().write(true).create_new(true).open(&trace);
     let file = file.with_context(|| format!("cannot create the trace {}", trace.display()))?;
     let lines = JsonLines::new(file, &header(&args)).context("cannot write the trace header")?;
     let result = lines.listen(|| real::run(serve(args, disk)))?;

@@ -1,6 +1,7 @@
 //! How clients prove who they are, and the requests that manage users and roles.
 
 use crate::json::bytes;
+use crate::tls::PeerCertificate;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_store::auth::{Access, AuthChange, Permission, Secret};
@@ -43,8 +44,17 @@ pub enum Channel {
     NoCertificate,
     /// The client has a certificate with this common name.
     Certificate(String),
-    /// The client is a server of the cluster, or runs in a server's process.
+    /// The client runs in a server's process.
     Server,
+    /// The client has a server's certificate. It has a server's rights only while that server is a member.
+    ServerCertificate(PeerCertificate),
+}
+
+impl Channel {
+    /// Whether the client must be identified even for requests that need no permission.
+    pub fn is_unproven(&self) -> bool {
+        matches!(self, Channel::NoCertificate | Channel::ServerCertificate(_))
+    }
 }
 
 /// A client as a server sees it.

@@ -7,7 +7,7 @@
 //! Both messages may end with an extension, which is ignored by versions that do not understand it.
 
 use crate::auth::Credentials;
-use crate::tls::{ANY_SERVER, Tls, explain_tls_error, server_name, warn_limited};
+use crate::tls::{ANY_SERVER, PeerCertificate, Tls, explain_tls_error, server_name, warn_limited};
 use labrpc::schema::Node;
 use labrpc::tcp::{Connector, Stream};
 use labrpc::{LocalBoxFuture, encode};
@@ -161,16 +161,31 @@ pub async fn call(
     extension: &[u8],
     tls: Option<&Tls>,
 ) -> io::Result<(Box<dyn Stream>, Reply)> {
-    let mut stream: Box<dyn Stream> = match tls {
+    let (stream, reply, _) = call_with_certificate(socket, hello, extension, tls).await?;
+    Ok((stream, reply))
+}
+
+/// Like [`call`]. Also returns the server's certificate.
+///
+/// # Errors
+/// Fails in the same cases as [`call`].
+pub async fn call_with_certificate(
+    socket: TcpStream,
+    hello: &Hello,
+    extension: &[u8],
+    tls: Option<&Tls>,
+) -> io::Result<(Box<dyn Stream>, Reply, Option<PeerCertificate>)> {
+    let (mut stream, certificate): (Box<dyn Stream>, _) = match tls {
         Some(tls) => {
-            let name = hello.to.map_or(ANY_SERVER.to_owned(), server_name);
-            Box::new(tls.connect(socket, &name).await?)
+            let stream = tls.connect(socket, &hello.to.map_or(ANY_SERVER.to_owned(), server_name)).await?;
+            let certificate = PeerCertificate::of(stream.get_ref().1);
+            (Box::new(stream), certificate)
         }
-        None => Box::new(socket),
+        None => (Box::new(socket), None),
     };
     // The client learns that the server rejected its certificate only after its own TLS handshake has succeeded.
     let reply = exchange(&mut *stream, hello, extension).await.map_err(explain_tls_error)?;
-    Ok((stream, reply))
+    Ok((stream, reply, certificate))
 }
 
 fn denied(why: String) -> io::Error {

@@ -5,7 +5,8 @@
 //! its own certificate, and admit further servers.
 //!
 //! Decision: every server holds the authority's key. Reason: any server can already read and change all data, and no
-//! single machine becomes indispensable. Clusters that keep the key elsewhere issue their certificates by hand.
+//! single machine becomes indispensable. The price is a [rotation](crate::tls::rotation) after a machine has left.
+//! Clusters that keep the key elsewhere, or use a company's authority, issue their certificates by hand.
 
 use crate::handshake::{Hello, Purpose, exchange};
 use crate::tls::{Anchor, explain_tls_error};

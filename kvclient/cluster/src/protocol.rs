@@ -5,6 +5,7 @@
 
 use crate::auth::{AuthRequest, AuthResponse};
 use crate::join::JoinToken;
+use crate::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::AuthError;
 use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Pair, Read, Refusal, Revision};
 use labrpc::End;
@@ -396,6 +397,8 @@ pub trait NodeRpc {
     async fn join_token(seconds: u64) -> Result<JoinToken, NodeError>;
     /// Executes an operation with the ID that was [reserved](crate::Reservation) for this connection.
     async fn operate_reserved(call: KvCall) -> kvclient::protocol::Response;
+    /// Replaces the cluster's certificate authority.
+    async fn rotation(request: RotationRequest) -> Result<RotationStatus, NodeError>;
 }
 
 /// A client for the [`NodeRpc`] calls of one server.

@@ -9,8 +9,8 @@ use crate::store::KeySelection;
 use crate::subcommands::{ClusterCommand, LeaseCommand, TlsCommand};
 use crate::users::{self, AuthCommand, RoleCommand, UserCommand};
 use crate::{
-    Failure, backup, cluster, keys, load, lock, login, restart, servers, service, show, status, store, tls,
-    transfer,
+    Failure, backup, cluster, keys, load, lock, login, restart, rotation, servers, service, show, status,
+    store, tls, transfer,
 };
 use clap::{CommandFactory, Parser, Subcommand};
 use kv_cluster::Options;
@@ -276,17 +276,19 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let folder = tls.or_else(|| env::var_os("KV_TLS").map(PathBuf::from));
     let folder = folder.or_else(|| servers::local_certificates(servers.as_deref()));
-    let (tls, credentials) = login::identity(folder.as_deref(), user)?;
+    let login::Identity { tls, credentials, fallback } = login::identity(folder.as_deref(), user)?;
     let mut patience = timeout.unwrap_or(DEFAULT_TIMEOUT);
     if matches!(command, Command::Lock { .. } | Command::Elect { value: Some(_), .. }) {
         // The timeout limits how long to wait for the lock, not for the servers.
         patience = patience.max(RESPONSE_TIMEOUT);
     }
-    let asking = Requester::new(
-        servers::find(servers)?,
-        Options { cluster: name, timeout: patience, tls, credentials },
-    );
-    if asking.options.credentials.is_some() {
+    let servers = servers::find(servers)?;
+    let options = Options { cluster: name, timeout: patience, tls, credentials };
+    let mut asking = Requester::new(servers.clone(), options.clone());
+    if asking.options.credentials.is_some()
+        && let Err(refusal) = asking.check_login().await
+    {
+        asking = Requester::new(servers, Options { credentials: Some(fallback.ok_or(refusal)?), ..options });
         asking.check_login().await?;
     }
     let turn = |name, seconds| lock::LockRequest { name, seconds, patience: timeout };
@@ -352,6 +354,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             ClusterCommand::Leave { server } => {
                 cluster::leave(&asking, asking.resolve_server(&server).await?).await
             }
+            ClusterCommand::RotateCa { finish } => rotation::rotate(&asking, finish).await,
             ClusterCommand::Token { ttl } => cluster::token(&asking, ttl).await,
             ClusterCommand::Peers { json } => cluster::peers(&asking, json).await,
             ClusterCommand::MayStop { server, wait } => {

@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use crate::requester::Requester;
+use crate::rotation;
 use crate::show::{escape_line, json, print, table};
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
@@ -34,7 +35,10 @@ pub(crate) async fn join(
     change_membership(asking, async |node| node.join(context(), server, address.clone(), instead_of).await)
         .await?;
     match instead_of {
-        Some(gone) => print(&format!("added {server} and removed {gone}\n")),
+        Some(gone) => print(&format!(
+            "added {server} and removed {gone}\n{}",
+            rotation::advice_on_removal(asking, gone).await
+        )),
         None => print(&format!("added {server}\n")),
     }
 }
@@ -53,8 +57,9 @@ pub(crate) async fn token(asking: &Requester, ttl: Duration) -> Result<(), Failu
 }
 
 pub(crate) async fn leave(asking: &Requester, server: Server) -> Result<(), Failure> {
+    let advice = rotation::advice_on_removal(asking, server).await;
     change_membership(asking, async |node| node.leave(context(), server).await).await?;
-    print(&format!("removed {server}. Stop it and delete its data\n"))
+    print(&format!("removed {server}. Stop it and delete its data\n{advice}"))
 }
 
 /// Migrates a cluster created by an earlier version to the store.

@@ -6,6 +6,7 @@ use console::Term;
 use futures::StreamExt;
 use kv_cluster::auth::{AuthRequest, Credentials};
 use kv_cluster::protocol::NodeError;
+use kv_cluster::tls::rotation::DEFAULT_CLIENTS;
 use kv_cluster::{Files, NodeClient, Tls};
 use kv_store::auth::Secret;
 use labrpc::context;
@@ -15,34 +16,35 @@ use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use tarpc::client::RpcError;
 
-/// The certificates that are used if no user is named, in order of preference.
-const DEFAULT_CERTIFICATES: [&str; 2] = ["kv", "root"];
+pub(crate) struct Identity {
+    pub(crate) tls: Option<Tls>,
+    pub(crate) credentials: Option<Credentials>,
+    /// What to try if `a:b` turns out to be a name, and not a name and a password.
+    pub(crate) fallback: Option<Credentials>,
+}
 
 fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// Returns the TLS configuration and the credentials. A user whose certificate is in `folder` needs no password.
-pub(crate) fn identity(
-    folder: Option<&Path>,
-    user: Option<String>,
-) -> Result<(Option<Tls>, Option<Credentials>), Failure> {
+pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Identity, Failure> {
     let has_certificate =
         |name: &str| folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists());
     let token = variable("KV_TOKEN").filter(|_| user.is_none());
     let user = user.or_else(|| variable("KV_USER"));
     let password = |name: &str, password| Some(Credentials::Password(name.to_owned(), Secret(password)));
-    let mut certificate = DEFAULT_CERTIFICATES.into_iter().find(|name| has_certificate(name));
+    let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(name));
     let credentials = match (token, user.as_deref()) {
         (Some(token), _) => Some(Credentials::Token(Secret(token.trim().to_owned()))),
         (None, None) => None,
         (None, Some(user)) => match (user.split_once(':'), variable("KV_PASSWORD")) {
-            (Some((name, given)), _) => password(name, given.to_owned()),
-            (None, Some(given)) => password(user, given),
-            (None, None) if has_certificate(user) => {
+            (_, None) if has_certificate(user) => {
                 certificate = Some(user);
                 None
             }
+            (Some((name, given)), _) => password(name, given.to_owned()),
+            (None, Some(given)) => password(user, given),
             (None, None) => password(user, prompt(&format!("Password for {user}: "))?),
         },
     };
@@ -60,7 +62,8 @@ pub(crate) fn identity(
         )));
     }
     let tls = folder.map(open).transpose().map_err(|why| Failure::Usage(why.to_string()))?;
-    Ok((tls, credentials))
+    let fallback = user.as_deref().filter(|user| user.contains(':')).zip(variable("KV_PASSWORD"));
+    Ok(Identity { tls, credentials, fallback: fallback.and_then(|(user, given)| password(user, given)) })
 }
 
 fn prompt(text: &str) -> Result<String, Failure> {

@@ -22,6 +22,7 @@ mod output;
 mod reads;
 mod requester;
 mod restart;
+mod rotation;
 mod servers;
 mod service;
 mod show;

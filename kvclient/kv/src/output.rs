@@ -3,9 +3,11 @@
 //! Invariants
 //! - An existing file is left intact until its replacement is complete.
 //! - Anything other than a regular file is written to directly and never replaced.
+//! - Only its owner can read a new file.
 //! - An incomplete write is always an error, even if the reader of a pipe has exited.
 
 use crate::Failure;
+use labrpc::private;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -92,15 +94,24 @@ fn open(path: &Path) -> io::Result<Destination> {
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let is_special = fs::symlink_metadata(&target).is_ok_and(|found| !found.is_file());
     if is_special {
-        return Ok((Box::new(File::options().write(true).create(true).truncate(false).open(&target)?), None));
+        return Ok((
+            Box::new(private::options().write(true).create(true).truncate(false).open(&target)?),
+            None,
+        ));
     }
     let mut name = OsString::from(&target);
     name.push(".part");
     let part = PathBuf::from(name);
-    let file = File::create(&part)?;
+    // One that a crash has left behind may be readable by others.
+    let _ = fs::remove_file(&part);
+    let file = private::options().write(true).create_new(true).open(&part)?;
+    #[cfg(unix)]
     if let Ok(old) = fs::metadata(&target) {
-        // The new file gets the same permissions as the old one.
-        file.set_permissions(old.permissions())?;
+        use std::os::unix::fs::PermissionsExt;
+        // A file that everybody can read was most likely created that way by default. Any other mode was chosen.
+        if old.permissions().mode() & 0o004 == 0 {
+            file.set_permissions(old.permissions())?;
+        }
     }
     Ok((Box::new(file.try_clone()?), Some((file, part, target))))
 }

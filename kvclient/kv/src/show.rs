@@ -62,15 +62,16 @@ fn is_invisible(letter: char) -> bool {
     matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
-/// Formats a table with aligned columns. The last cell of a shorter row may exceed the column width.
+/// Formats a table with aligned columns. A very long cell, and the last cell of a shorter row, exceed their column.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
+    const MAX_WIDTH: usize = 100;
     let columns = rows.iter().map(Vec::len).max().unwrap_or_default();
     let width = |at: usize| {
         let cells = rows
             .iter()
             .filter(|row| row.len() == columns || at + 1 < row.len())
             .filter_map(|row| row.get(at));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or_default()
+        cells.map(|cell| cell.chars().count()).filter(|width| *width <= MAX_WIDTH).max().unwrap_or_default()
     };
     let widths: Vec<usize> = (0..columns).map(width).collect();
     let line = |row: &Vec<String>| {

@@ -203,6 +203,11 @@ async fn query_servers(asking: &Requester) -> Result<(Vec<ServerReport>, Option<
             // If a server does not belong to a cluster yet, its own health checks best explain what it is waiting for.
             let apart = one.error.take();
             let same = cluster.starts_with(&status.cluster);
+            if status.server != one.server {
+                // The status and the checks describe another server.
+                (one.status, one.checks, one.error) = (None, Vec::new(), apart);
+                continue;
+            }
             one.error = if same { severe.or(apart) } else { apart.or(severe) }.or(full);
         }
     }
@@ -281,7 +286,7 @@ fn rows(asked: &[ServerReport]) -> Vec<Vec<String>> {
             one.server.to_string(),
             role.to_owned(),
             status.term.to_string(),
-            if status.ready { "yes" } else { "no" }.to_owned(),
+            if status.ready && one.error.is_none() { "yes" } else { "no" }.to_owned(),
             status.applied_index.to_string(),
             committed.saturating_sub(status.applied_index).to_string(),
             status.keys.to_string(),

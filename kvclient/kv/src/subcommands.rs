@@ -66,6 +66,14 @@ pub(crate) enum ClusterCommand {
         /// The server, for example s3.
         server: String,
     },
+    /// Replace the certificate authority (CA) of a running cluster. Both CAs are trusted until you run it with --finish.
+    ///
+    /// In between, give every client the new ca.pem and a new certificate. If the command is interrupted, run it again.
+    RotateCa {
+        /// Move the servers to the new CA, stop trusting the old one, and end the connections that it authenticated.
+        #[arg(long)]
+        finish: bool,
+    },
     /// List the servers as the leader sees them, with their role and lag.
     Peers {
         /// Print JSON.

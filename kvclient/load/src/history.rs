@@ -30,7 +30,8 @@ impl History {
             scripted: Vec::new(),
             durability: Durability::Real,
         };
-        let lines = JsonLines::new(BufWriter::with_capacity(1 << 20, File::create(path)?), &header)?;
+        let lines =
+            JsonLines::new(BufWriter::with_capacity(1 << 20, labrpc::private::create(path)?), &header)?;
         Ok(History { lines, count: AtomicU64::new(0) })
     }
 

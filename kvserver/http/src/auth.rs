@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::response::Response;
-use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, Client, Credentials, parse_permission};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Client, Credentials, parse_permission};
 use kv_store::Keys;
 use kv_store::auth::{Access, AuthChange, Permission, Secret};
 use labrpc::context;
@@ -23,7 +23,7 @@ impl FromRequestParts<App> for App {
         let mut client = parts.extensions.get::<Client>().cloned().expect("the connection adds its client");
         client.credentials =
             parts.headers.get(AUTHORIZATION).map(|header| Credentials::from_header(header.as_bytes()));
-        let must_log_in = client.channel == Channel::NoCertificate;
+        let must_log_in = client.channel.is_unproven();
         let app = App { node: sessions(client), ..shared.clone() };
         if must_log_in {
             // Status and health checks need no permission, but they do need a certificate or a login.

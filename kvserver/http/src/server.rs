@@ -22,7 +22,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use kv_cluster::Tls;
 use kv_cluster::auth::{Channel, Client};
-use kv_cluster::tls::{AcceptOptions, PeerCertificate};
+use kv_cluster::tls::{AcceptOptions, PeerCertificate, Trust, log_refused_certificate};
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -255,9 +255,12 @@ async fn serve(
                         {
                             Ok(Ok((stream, certificate))) => {
                                 context.client.channel = PeerCertificate::channel(certificate.as_ref());
-                                serve_connection(stream, context, watcher).await;
+                                tokio::select! {
+                                    () = serve_connection(stream, context, watcher) => {}
+                                    () = Trust::new(&tls, certificate).ended() => {}
+                                }
                             }
-                            Ok(Err(why)) => tracing::debug!("rejected an HTTP connection: {why}"),
+                            Ok(Err(why)) => log_refused_certificate(context.client.address, &why),
                             Err(_) => {}
                         }
                     }
@@ -305,7 +308,7 @@ impl ConnectionContext {
         };
         let request = request.map(Body::new);
         // The checks also make clients without a certificate log in, whichever route they request.
-        let is_ordinary = conditions::is_ordinary(&request) && self.client.channel != Channel::NoCertificate;
+        let is_ordinary = conditions::is_ordinary(&request) && !self.client.channel.is_unproven();
         let mut routes = {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
             if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }

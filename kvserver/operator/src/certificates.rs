@@ -20,7 +20,7 @@ use kv_cluster::{Files, Tls};
 use raftlab_types::Server;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
@@ -175,7 +175,7 @@ fn temp_dir() -> Result<TempDir, StepError> {
 fn write(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
     contents
         .iter()
-        .try_for_each(|(name, text)| fs::write(folder.join(name), &text.0))
+        .try_for_each(|(name, text)| labrpc::private::create(&folder.join(name))?.write_all(&text.0))
         .map_err(StepError::from_certificate_io)
 }
 

@@ -27,7 +27,7 @@ WORKDIR /empty
 FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=programs /programs/ /usr/local/bin/
 # New volumes inherit the owner of this folder. 65532 is the user ID of `nonroot`.
-COPY --from=programs --chown=65532:65532 /empty /data
+COPY --from=programs --chown=65532:65532 --chmod=700 /empty /data
 VOLUME /data
 ENV KVSERVER_STORAGE_DATA=/data
 EXPOSE 7001 8080

@@ -81,7 +81,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     // Every server would reject invalid variables, so check them first.
     environment::read(env::vars_os()).map_err(Failure::usage)?;
-    fs::create_dir_all(&options.data).map_err(|why| {
+    labrpc::private::create_dir_all(&options.data).map_err(|why| {
         Failure::failed(format!("cannot create the data directory {}: {why}", options.data.display()))
     })?;
     let _alone = lock(&options.data)?;

@@ -6,8 +6,11 @@ use crate::Failure;
 use crate::settings::{IDENTITY_FILE, Settings, values};
 use kv_cluster::certificates::{self, Holder, current_year, write_new};
 use kv_cluster::join::{Enrollment, JoinToken};
+use kv_cluster::tls::rotation::IssuerFiles;
+use kv_cluster::{Files, Tls};
+use labrpc::private;
 use raftlab_types::Server;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -21,7 +24,7 @@ const DEFAULT_PORT: u16 = 7001;
 const ENROLLMENT_TIMEOUT: Duration = Duration::from_secs(30);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(86_400);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Creates this server's identity. `settings` must have been checked.
 pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
@@ -63,11 +66,8 @@ fn create_private_folder(folder: &Path) -> io::Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder)?;
     }
-    folder.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(folder)
+    folder.parent().map_or(Ok(()), private::create_dir_all)?;
+    private::create_dir_all(folder)
 }
 
 /// Presents the token to each server in turn until one accepts it.
@@ -106,14 +106,28 @@ fn enroll(
 }
 
 /// The certificates that a server issues to itself.
-pub(crate) struct Certificates {
-    folder: PathBuf,
-    /// The server, and the administrator who runs `kv` on its machine.
-    holders: [Holder; 2],
+pub(crate) enum Certificates {
+    /// All of its identity: for the server, and for the administrator who runs `kv` on its machine.
+    Managed { folder: PathBuf, holders: [Holder; 2] },
+    /// The operator's file, which is replaced only if it is not valid.
+    Provided(IssuerFiles),
 }
 
 impl Certificates {
-    pub(crate) fn new(settings: &Settings) -> Certificates {
+    /// Returns `None` if the server does not have the key of its CA.
+    pub(crate) fn new(settings: &Settings) -> Option<Certificates> {
+        if !settings.has_identity() {
+            let path = |name| Some(settings.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
+            let files = Files {
+                authority: path("security.authority")?,
+                certificate: path("security.certificate")?,
+                key: path("security.key")?,
+            };
+            return Some(Certificates::Provided(IssuerFiles {
+                files,
+                authority_key: path("security.authority-key")?,
+            }));
+        }
         let names = ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"];
         let hosts = names
             .iter()
@@ -125,82 +139,43 @@ impl Certificates {
         hosts.dedup();
         let server = Holder { name: settings.text("id").to_owned(), server: true, hosts };
         let root = Holder { name: "root".to_owned(), server: false, hosts: Vec::new() };
-        Certificates { folder: settings.identity_folder(), holders: [server, root] }
+        Some(Certificates::Managed { folder: settings.identity_folder(), holders: [server, root] })
     }
 
-    /// Issues the certificates that are missing, have other host names, or are from an earlier year.
-    pub(crate) fn update(&self, year: i32) -> io::Result<()> {
-        let Certificates { folder, holders } = self;
-        if certificates::is_due(&folder.join("ca.pem"), year)? {
-            certificates::renew_authority(folder, year)?;
-        }
-        for holder in holders {
-            let (file, one) = (folder.join(format!("{}.pem", holder.name)), std::slice::from_ref(holder));
-            if !folder.join(format!("{}-key.pem", holder.name)).exists() {
-                certificates::make(folder, one, year)?;
-            } else if !file.exists()
-                || certificates::is_due(&file, year)?
-                || !certificates::holders(folder)?.contains(holder)
+    fn update(&self) -> io::Result<()> {
+        match self {
+            Certificates::Managed { folder, holders } => {
+                certificates::keep_current(folder, holders, current_year())
+            }
+            Certificates::Provided(IssuerFiles { files, .. })
+                if Tls::open(files.clone()).is_ok_and(|tls| tls.is_valid()) =>
             {
-                certificates::renew(folder, one, year)?;
+                Ok(())
+            }
+            Certificates::Provided(issuer) => {
+                issuer.authority()?.reissue(&issuer.files.certificate, &issuer.files.key, current_year())
             }
         }
-        Ok(())
     }
 
-    /// Updates the certificates now, and then every day. New connections use them without a restart.
+    /// Updates the certificates now, and then every minute. New connections use them without a restart.
     pub(crate) fn keep_current(self) -> Result<(), Failure> {
         let failed = |why| Failure::failed(format!("cannot issue this server's certificates: {why}"));
-        self.update(current_year()).map_err(failed)?;
+        // What is wrong with an operator's files is reported when the settings are checked.
+        if let (Err(error), Certificates::Managed { .. }) = (self.update(), &self) {
+            return Err(failed(error));
+        }
         let renew = move || {
+            let mut had_failed = false;
             loop {
                 thread::sleep(RENEWAL_INTERVAL);
-                if let Err(why) = self.update(current_year()) {
-                    tracing::warn!("cannot renew the certificates: {why}. Retrying tomorrow");
+                let result = self.update();
+                if let (Err(error), false) = (&result, had_failed) {
+                    tracing::warn!("cannot renew the certificates: {error}. Retrying every minute");
                 }
+                had_failed = result.is_err();
             }
         };
         thread::Builder::new().name("certificates".to_owned()).spawn(renew).map(drop).map_err(failed)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kv_cluster::{Files, Tls};
-
-    #[test]
-    fn certificates_are_renewed_every_year_and_for_new_names() {
-        let (folder, year) = (tempfile::tempdir().expect("a directory"), current_year());
-        let file = |name: &str| folder.path().join(name);
-        let holder = |name: &str, host: &str| Holder {
-            name: name.to_owned(),
-            server: true,
-            hosts: vec![host.to_owned()],
-        };
-        let update = |host, year| {
-            let own = Certificates {
-                folder: folder.path().to_owned(),
-                holders: [holder("s1", host), holder("s2", "b")],
-            };
-            own.update(year).expect("the files are usable");
-            fs::read(file("s1.pem")).expect("the certificate exists")
-        };
-        let open = |authority| {
-            Tls::open(Files {
-                authority: file(authority),
-                certificate: file("s1.pem"),
-                key: file("s1-key.pem"),
-            })
-        };
-        certificates::make(folder.path(), &[], year - 1).expect("the directory is writable");
-        fs::copy(file("ca.pem"), file("old-ca")).expect("the authority exists");
-        let (first, before) = (update("a", year - 1), open("ca.pem").expect("valid files").expiry());
-        assert_eq!(update("a", year - 1), first);
-        let (renewed, after) = (update("a", year), open("ca.pem").expect("valid files").expiry());
-        assert!(after.certificate > before.certificate && after.authority > before.authority);
-        // Other servers renew their copy of the authority on another day.
-        open("old-ca").expect("valid files").check_server("s1").expect("the old copy is enough");
-        assert_ne!(update("10.0.0.1", year), renewed);
     }
 }

@@ -27,8 +27,8 @@ pub(crate) fn main(
         identity::create(&settings)?;
         settings = load()?;
     }
+    identity::Certificates::new(&settings).map_or(Ok(()), identity::Certificates::keep_current)?;
     if settings.has_identity() {
-        identity::Certificates::new(&settings).keep_current()?;
         // This is how `kv` finds the server on its machine. It is only a convenience.
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
         let _ = std::fs::write(settings.identity_folder().with_file_name("servers"), format!("{address}\n"));

@@ -104,7 +104,7 @@ impl FileDisk {
     pub fn open(folder: impl Into<PathBuf>) -> Result<FileDisk, OpenError> {
         let folder = folder.into();
         if !folder.exists() {
-            fs::create_dir_all(&folder).map_err(while_trying_to("create", &folder))?;
+            crate::private::create_dir_all(&folder).map_err(while_trying_to("create", &folder))?;
             let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
             sync_folder(parent.unwrap_or(Path::new(".")))
                 .map_err(while_trying_to("sync the parent of", &folder))?;
@@ -196,7 +196,7 @@ fn append(path: &Path) -> io::Result<File> {
 /// Atomically and durably replaces the file with this name.
 fn replace(folder: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
     let new = folder.join(format!("{name}.new"));
-    let mut file = File::create(&new)?;
+    let mut file = crate::private::create(&new)?;
     parts.iter().try_for_each(|part| file.write_all(part))?;
     file.sync_all()?;
     fs::rename(&new, folder.join(name))?;

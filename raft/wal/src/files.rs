@@ -12,6 +12,7 @@
     reason = "the starter's file and thread lints apply only to student code"
 )]
 
+use labrpc::private;
 use rand::TryRng;
 use rand::rngs::SysRng;
 use std::fs::{self, File, OpenOptions};
@@ -88,7 +89,7 @@ impl Folder for RealFolder {
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
-        let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).to_owned();
+        let options = private::options().read(true).write(true).create(true).truncate(true).to_owned();
         Ok(Box::new(options.open(self.path(name))?))
     }
 
@@ -167,8 +168,12 @@ pub(crate) fn sync_directory(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 
-/// Creates a directory and its missing parents, and makes their names durable.
+/// Creates a directory for its owner only, and its missing parents. Makes their names durable.
 pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
+    create_durably(path, private::create_dir_all)
+}
+
+fn create_durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if path.is_dir() {
         // The directory may have been created just before a crash. Ignore errors, because this program cannot have
@@ -176,12 +181,8 @@ pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
         let _ = sync_directory(parent);
         return Ok(());
     }
-    create_folder(parent)?;
-    match fs::create_dir(path) {
-        // Another process created it first.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
-        made => made?,
-    }
+    create_durably(parent, |parent| fs::create_dir_all(parent))?;
+    create(path)?;
     sync_directory(path)?;
     sync_directory(parent)
 }

@@ -158,7 +158,7 @@ pub fn table(book: &Gradebook) -> String {
     let who = |row: &Row| one_line(&row.member);
     let widest = book.rows.iter().map(|row| who(row).width()).max().unwrap_or(0);
     let widest = widest.max("student".len());
-    let mut out = format!("{:<widest$}", "student");
+    let mut out = format!("student{}", " ".repeat(widest - "student".len()));
     labs.iter().for_each(|lab| out.push_str(&format!("  {lab:>6}")));
     out.push_str("  first problem\n");
     for row in &book.rows {

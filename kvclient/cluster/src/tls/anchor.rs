@@ -2,7 +2,7 @@
 
 use crate::tls::ANY_SERVER;
 use crate::tls::endpoint::provider;
-use rustls::pki_types::{ServerName, TrustAnchor};
+use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};
@@ -18,6 +18,13 @@ pub struct Anchor {
 }
 
 impl Anchor {
+    pub(crate) fn of(certificate: CertificateDer<'static>) -> io::Result<Anchor> {
+        let mut store = RootCertStore::empty();
+        store.add(certificate).map_err(io::Error::other)?;
+        let root = store.roots.remove(0);
+        Ok(Anchor { subject: root.subject.to_vec(), public_key: root.subject_public_key_info.to_vec() })
+    }
+
     /// Starts TLS without a client certificate.
     pub(crate) async fn connect(&self, socket: TcpStream) -> io::Result<client::TlsStream<TcpStream>> {
         let anchor = TrustAnchor {
@@ -37,7 +44,8 @@ impl Anchor {
                     CertificateError::UnknownIssuer | CertificateError::BadSignature,
                 )) => {
                     let why =
-                        "the token is from a different cluster. Check the address, or create a new token";
+                        "the token is from a different cluster, or from before its CA was replaced. Check the address, or \
+                         create a new token";
                     io::Error::new(ErrorKind::PermissionDenied, why)
                 }
                 _ => why,

@@ -1,18 +1,15 @@
 //! TLS for one server or client, configured from files.
 
-use crate::auth::Channel;
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
     Verifier, explain_tls_error, is_valid_for, servers, wrong_authority_message, wrong_server_message,
 };
-use crate::tls::x509::{common_name, expiry_times};
-use crate::tls::{ANY_SERVER, Expiry, server_name};
-use rustls::client::WebPkiServerVerifier;
+use crate::tls::x509::expiry_times;
+use crate::tls::{Expiry, KeyId, PeerCertificate, server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::{ClientConfig, ServerConfig};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -22,7 +19,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 /// How often to check whether the files have been replaced.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The time after which new files are in use, and the connections of a CA that is no longer trusted have ended.
+pub const RELOAD_TIME: Duration = CHECK_INTERVAL.saturating_mul(2);
 
 /// The certificate files, all in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,13 +56,13 @@ pub enum TlsError {
 }
 
 /// The configuration derived from the files.
-struct Config {
+pub(super) struct Config {
     connector: TlsConnector,
     /// The acceptors, by whether they negotiate an HTTP version and whether a client certificate is optional.
     acceptors: Option<[[TlsAcceptor; 2]; 2]>,
     own: Vec<CertificateDer<'static>>,
     ends: Expiry,
-    judge: Verifier,
+    pub(super) verifier: Verifier,
 }
 
 struct Inner {
@@ -98,26 +97,6 @@ impl std::fmt::Debug for Tls {
     }
 }
 
-/// The peer's certificate.
-#[derive(Clone, Debug)]
-pub struct PeerCertificate(CertificateDer<'static>);
-
-impl PeerCertificate {
-    /// Returns whether the certificate is valid for this name.
-    pub fn is_valid_for(&self, name: &str) -> bool {
-        is_valid_for(&self.0, name)
-    }
-
-    /// Returns what a TLS connection with this certificate, or without one, proves about its client.
-    pub fn channel(certificate: Option<&PeerCertificate>) -> Channel {
-        match certificate {
-            None => Channel::NoCertificate,
-            Some(certificate) if certificate.is_valid_for(ANY_SERVER) => Channel::Server,
-            Some(certificate) => Channel::Certificate(common_name(&certificate.0)),
-        }
-    }
-}
-
 impl Tls {
     /// Reads the files.
     ///
@@ -148,10 +127,27 @@ impl Tls {
             return unfit(wrong_server_message(&config.own[0], &name));
         }
         let foreign = wrong_authority_message(authority);
-        match config.judge.find_problems(&config.own, &BTreeSet::from([name]), authority).take(&foreign) {
+        match config
+            .verifier
+            .find_problems(&config.own, &BTreeSet::from([name]), authority, UnixTime::now())
+            .take(&foreign)
+        {
             Some(why) => unfit(why),
             None => Ok(()),
         }
+    }
+
+    /// Returns whether servers that trust the same CAs would accept the certificate now.
+    pub fn is_valid(&self) -> bool {
+        let Config { own, verifier, .. } = &*self.config();
+        own.first().is_some_and(|first| {
+            verifier.find_problems(own, &servers(first), &self.0.files.authority, UnixTime::now()).is_empty()
+        })
+    }
+
+    /// Returns the public key of the current certificate, if there is one.
+    pub fn key(&self) -> Option<KeyId> {
+        self.config().own.first().map(KeyId::of)
     }
 
     /// Returns when the current certificate and its CA expire.
@@ -160,7 +156,7 @@ impl Tls {
     }
 
     /// Returns the configuration for new connections.
-    fn config(&self) -> Arc<Config> {
+    pub(super) fn config(&self) -> Arc<Config> {
         let Inner { files, present } = &*self.0;
         let mut present = present.lock().unwrap_or_else(PoisonError::into_inner);
         if present.looked.elapsed() >= CHECK_INTERVAL {
@@ -255,8 +251,8 @@ impl Tls {
             config.acceptors.as_ref().ok_or_else(|| io::Error::other("a server needs a certificate"))?;
         let acceptor = &acceptors[usize::from(options.http2)][usize::from(options.optional_certificate)];
         let stream = acceptor.accept(open(socket).await?).await?;
-        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-        Ok((stream, certificate.map(PeerCertificate)))
+        let certificate = PeerCertificate::of(stream.get_ref().1);
+        Ok((stream, certificate))
     }
 }
 
@@ -273,8 +269,9 @@ impl Config {
     fn replace_with(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
         let Some(own) = self.own.first() else { return Ok(new) };
         let servers = servers(own);
-        let objections =
-            |config: &Config| config.judge.find_problems(&config.own, &servers, &files.authority);
+        let objections = |config: &Config| {
+            config.verifier.find_problems(&config.own, &servers, &files.authority, UnixTime::now())
+        };
         match objections(&new).difference(&objections(self)).next() {
             Some(why) => Err(TlsError::Unfit { path: files.certificate.clone(), why: why.clone() }),
             None => Ok(new),
@@ -311,28 +308,18 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 
 fn configure(files: &Files) -> Result<Config, TlsError> {
     let unfit = |path: &Path, why: String| TlsError::Unfit { path: path.to_owned(), why };
-    let mut roots = RootCertStore::empty();
     let authorities = certificates(&files.authority)?;
-    for certificate in &authorities {
-        roots.add(certificate.clone()).map_err(|why| unfit(&files.authority, why.to_string()))?;
-    }
-    let (roots, provider) = (Arc::new(roots), provider());
-    let authority = |why: rustls::server::VerifierBuilderError| unfit(&files.authority, why.to_string());
-    let of_servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
-        .build()
-        .map_err(authority)?;
+    let verifier = Verifier::new(&authorities).map_err(|error| unfit(&files.authority, error.to_string()))?;
+    let provider = provider();
     let connecting = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|why| unfit(&files.authority, why.to_string()))?
-        .with_webpki_verifier(of_servers.clone());
-    let verifier = || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-    let of_callers = verifier().build().map_err(authority)?;
-    let judge = Verifier { of_servers, of_callers: of_callers.clone() };
+        .with_webpki_verifier(verifier.of_servers.clone());
     if files.certificate.as_os_str().is_empty() {
         let ends = expiry_times(&authorities, &authorities)
             .map_err(|why| unfit(&files.authority, why.to_string()))?;
         let connector = Arc::new(connecting.with_no_client_auth()).into();
-        return Ok(Config { connector, acceptors: None, own: Vec::new(), ends, judge });
+        return Ok(Config { connector, acceptors: None, own: Vec::new(), ends, verifier });
     }
 
     let own = certificates(&files.certificate)?;
@@ -353,8 +340,7 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
             })
             .map_err(certificate)
     };
-    let lenient = verifier().allow_unauthenticated().build().map_err(authority)?;
-    let accepting = [accepting(of_callers.clone())?, accepting(lenient)?];
+    let accepting = [accepting(verifier.of_callers.clone())?, accepting(verifier.of_any_caller.clone())?];
     let mut for_http2 = accepting.clone();
     for config in &mut for_http2 {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -364,6 +350,6 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         acceptors: Some([accepting, for_http2].map(|both| both.map(|config| Arc::new(config).into()))),
         own,
         ends,
-        judge,
+        verifier,
     })
 }

@@ -61,10 +61,17 @@ fn tls_required_response() -> String {
 
 /// Logs a rate-limited warning about a client. Some clients retry several times per second.
 pub fn warn_limited(why: &'static str) {
-    static LAST_LOGGED: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
-    let mut said = LAST_LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-    if said.get(why).is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
-        said.insert(why, Instant::now());
+    if is_due_to_be_logged(why) {
         tracing::warn!("{why}");
     }
+}
+
+pub(crate) fn is_due_to_be_logged(message: &'static str) -> bool {
+    static LAST_LOGGED: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
+    let mut last_logged = LAST_LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_due = last_logged.get(message).is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
+    if is_due {
+        last_logged.insert(message, Instant::now());
+    }
+    is_due
 }

@@ -2,16 +2,19 @@
 //!
 //! Servers both accept and open connections, so a server's certificate must be valid for both roles.
 
+use crate::tls::endpoint::provider;
+use crate::tls::plaintext::is_due_to_be_logged;
 use crate::tls::x509::subject_alt_names;
 use crate::tls::{ANY_SERVER, server_name};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::{AlertDescription, CertificateError, Error};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::{AlertDescription, CertificateError, Error, RootCertStore};
 use std::collections::BTreeSet;
 use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use x509_parser::time::ASN1Time;
@@ -20,9 +23,26 @@ use x509_parser::time::ASN1Time;
 pub(crate) struct Verifier {
     pub(crate) of_servers: Arc<WebPkiServerVerifier>,
     pub(crate) of_callers: Arc<dyn ClientCertVerifier>,
+    /// Also accepts callers without a certificate.
+    pub(crate) of_any_caller: Arc<dyn ClientCertVerifier>,
 }
 
 impl Verifier {
+    pub(crate) fn new(authorities: &[CertificateDer<'static>]) -> io::Result<Verifier> {
+        let mut roots = RootCertStore::empty();
+        for certificate in authorities {
+            roots.add(certificate.clone()).map_err(io::Error::other)?;
+        }
+        let roots = Arc::new(roots);
+        let callers = || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider());
+        Ok(Verifier {
+            of_servers: servers.build().map_err(io::Error::other)?,
+            of_callers: callers().build().map_err(io::Error::other)?,
+            of_any_caller: callers().allow_unauthenticated().build().map_err(io::Error::other)?,
+        })
+    }
+
     /// Returns the problems with a certificate and its chain. `authority` is the trusted CA file, which messages refer
     /// to; `servers` are the names that the certificate must contain.
     pub(crate) fn find_problems(
@@ -30,8 +50,9 @@ impl Verifier {
         own: &[CertificateDer<'_>],
         servers: &BTreeSet<String>,
         authority: &Path,
+        now: UnixTime,
     ) -> BTreeSet<String> {
-        let (first, others, now) = (&own[0], &own[1..], UnixTime::now());
+        let (first, others) = (&own[0], &own[1..]);
         let called = servers.iter().filter_map(|name| {
             let name = ServerName::try_from(name.as_str()).ok()?;
             self.of_servers.verify_server_cert(first, others, &name, &[], now).err()
@@ -94,6 +115,36 @@ pub fn explain_tls_error(why: io::Error) -> io::Error {
         _ => return why,
     };
     io::Error::new(why.kind(), sentence)
+}
+
+/// If a handshake failed because of a certificate, logs the reason. Each reason is logged at most once a minute.
+pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
+    use CertificateError::{
+        BadSignature, Expired, ExpiredContext, InvalidPurpose, InvalidPurposeContext, NotValidYet,
+        NotValidYetContext, UnknownIssuer,
+    };
+    let Some(cause) = error.get_ref().and_then(|error| error.downcast_ref::<Error>()) else { return };
+    let reason = match cause {
+        Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            "its certificate was not issued by a trusted CA. Give it one from the cluster's current CA"
+        }
+        Error::InvalidCertificate(Expired | ExpiredContext { .. }) => "its certificate has expired. Renew it",
+        Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. }) => {
+            "its certificate is not valid yet. Check the clocks"
+        }
+        Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
+            "its certificate does not allow client authentication. Issue one with `extendedKeyUsage=clientAuth`"
+        }
+        Error::InvalidCertificate(_) => {
+            "its certificate cannot be used. Issue one in X.509 version 3, with `extendedKeyUsage=clientAuth`"
+        }
+        Error::NoCertificatesPresented => "it sent no certificate. Create one with `kv tls client`",
+        _ => return,
+    };
+    if is_due_to_be_logged(reason) {
+        let from = client.map(tracing::field::display);
+        tracing::warn!(from, %cause, "refused a client: {reason}");
+    }
 }
 
 fn describe_error(certificate: &CertificateDer<'_>, why: Error, authority: &Path) -> String {

@@ -1,6 +1,8 @@
 //! Reads the expiry date and the names of certificates.
 
+use crate::tls::ANY_SERVER;
 use rustls::pki_types::CertificateDer;
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use x509_parser::certificate::X509Certificate;
@@ -30,6 +32,32 @@ pub(crate) fn expiry_times(
     let authority = authorities.iter().filter(signed).map(expiry_time).max();
     let authority = authority.or_else(|| authorities.iter().map(expiry_time).max());
     Ok(Expiry { certificate: first, authority: authority.unwrap_or(UNIX_EPOCH) })
+}
+
+/// The names in a certificate.
+pub(crate) struct Names {
+    pub(crate) common_name: String,
+    pub(crate) alt_names: Vec<String>,
+}
+
+impl Names {
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Names {
+        Names { common_name: common_name(certificate), alt_names: subject_alt_names(certificate) }
+    }
+
+    pub(crate) fn is_server(&self) -> bool {
+        self.alt_names.iter().any(|name| name.ends_with(ANY_SERVER))
+    }
+}
+
+pub(crate) fn parse<'a>(certificate: &'a CertificateDer<'_>) -> io::Result<X509Certificate<'a>> {
+    Ok(X509Certificate::from_der(certificate).map_err(io::Error::other)?.1)
+}
+
+/// Whether a certificate was signed with the key of `authority`.
+pub(crate) fn is_issued_by(certificate: &CertificateDer<'_>, authority: &CertificateDer<'_>) -> bool {
+    let (Ok(certificate), Ok(authority)) = (parse(certificate), parse(authority)) else { return false };
+    certificate.verify_signature(Some(authority.public_key())).is_ok()
 }
 
 /// Returns the common name of a certificate's subject; empty if it has none.

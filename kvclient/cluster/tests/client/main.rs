@@ -1,4 +1,5 @@
 //! Tests for certificates and for the import and export formats.
 
+mod rotation;
 mod tls;
 mod transfer;

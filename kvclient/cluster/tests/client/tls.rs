@@ -7,11 +7,11 @@ use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::net::{TcpListener, TcpStream};
 
-fn holder(name: &str, server: bool) -> Holder {
+pub(crate) fn holder(name: &str, server: bool) -> Holder {
     Holder { name: name.to_owned(), server, hosts: vec!["localhost".to_owned(), "127.0.0.1".to_owned()] }
 }
 
-fn load_tls(folder: &Path, name: &str) -> Tls {
+pub(crate) fn load_tls(folder: &Path, name: &str) -> Tls {
     let file = |name: String| folder.join(name);
     let (authority, certificate) = (file("ca.pem".to_owned()), file(format!("{name}.pem")));
     Tls::open(Files { authority, certificate, key: file(format!("{name}-key.pem")) })
@@ -19,7 +19,7 @@ fn load_tls(folder: &Path, name: &str) -> Tls {
 }
 
 /// Returns whether the server recognized the client as server s1, or `None` if the connection failed.
-async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
+pub(crate) async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
     let (one, other) = duplex(1 << 16);
     let calling = async {
         let mut stream = caller.connect(one, name).await.ok()?;

@@ -13,11 +13,11 @@ use testkit::wait_until;
 
 impl TestCluster {
     /// Starts `kv` and leaves it running.
-    fn start_kv(&self, arguments: &[&str]) -> Child {
+    pub(crate) fn start_kv(&self, arguments: &[&str]) -> Child {
         self.kv_command(arguments).spawn().expect("kv starts")
     }
 
-    fn kv_command(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn kv_command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kv"));
         command.args(arguments).current_dir(self.folder.path()).env_remove("KV_SERVERS");
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -8,6 +8,7 @@ mod lock;
 mod lost_response;
 #[cfg(unix)]
 mod restart;
+mod rotation;
 mod store;
 mod tls;
 mod unresponsive;
@@ -354,4 +355,60 @@ fn usage_errors_are_reported_before_connecting() {
         said(&["get", "k", "--servers", "localhost"]),
         "error: invalid server address `localhost`; expected host and port, for example 127.0.0.1:7001\n"
     );
+}
+
+#[test]
+fn a_reinstalled_machine_must_replace_its_former_self() {
+    let mut three = TestCluster::start();
+    three.ok(&["put", "a", "1"]);
+    three.stop(2);
+    // The address is spelled differently, and is still the same.
+    let address = three.members[&Server(3)].replace("127.0.0.1", "localhost");
+    let mut settings =
+        Settings::new("test", Server(4), [(Server(4), address.clone())].into(), three.data_dir(3));
+    (settings.join, settings.listen) =
+        (vec![three.members[&Server(1)].clone()], three.members[&Server(3)].clone());
+    let _fourth = Node::start(settings).expect("the server starts");
+    let (code, _, error) = three.kv(&["cluster", "join", "s4", &address], "");
+    assert!(code == 2 && error.contains("--cluster-replace s3"), "{error}");
+    three.ok(&["cluster", "join", "s4", &address, "--instead-of", "s3"]);
+    assert!(!three.ok(&["cluster", "peers"]).contains("s3"));
+}
+
+#[test]
+fn a_member_is_not_ready_because_another_one_has_its_address() {
+    let mut three = TestCluster::start();
+    three.ok(&["put", "a", "1"]);
+    (1..3).for_each(|at| three.stop(at));
+    three.members.insert(Server(2), three.members[&Server(3)].clone());
+    three.restart(1, "test");
+    testkit::wait_until("s2 is back", || three.kv(&["status"], "").0 == 0);
+    let status = three.ok(&["status"]);
+    let row = status.lines().find(|row| row.starts_with("s3")).expect("s3 is a member");
+    assert!(row.contains("no response") && row.contains("is s2") && !row.contains("yes"), "{status}");
+}
+
+#[cfg(unix)]
+#[test]
+fn only_their_owner_can_read_files_with_values() {
+    use std::os::unix::fs::PermissionsExt;
+    let three = TestCluster::start_with(|settings| settings.trace = Some(settings.data.join("trace")));
+    let below = three.folder.path().join("below");
+    for (name, mode) in [("old.json", 0o644), ("shared.json", 0o640)] {
+        fs::write(below.join(name), "").expect("the directory is writable");
+        fs::set_permissions(below.join(name), fs::Permissions::from_mode(mode)).expect("the file exists");
+    }
+    for line in
+        ["put a 1", "snapshot", "backup backup", "export new.csv", "export old.json", "export shared.json"]
+    {
+        three.ok(&line.split(' ').collect::<Vec<_>>());
+    }
+    let files =
+        [below, three.data_dir(0)].into_iter().flat_map(|folder| folder.read_dir().expect("it exists"));
+    for path in files.map(|file| file.expect("it is readable").path()).chain([three.data_dir(0)]) {
+        // The lock is empty, and a temporary file may be gone by now.
+        let Some(found) = path.metadata().ok().filter(|found| found.len() > 0) else { continue };
+        let expected = if path.ends_with("shared.json") { 0o040 } else { 0 };
+        assert_eq!(found.permissions().mode() & 0o077, expected, "{}", path.display());
+    }
 }

@@ -5,6 +5,8 @@ use kv_node::replication::load;
 use kv_node::{Node, Settings};
 use labrpc::process::free_addresses;
 use raftlab_types::Server;
+use std::io::{BufRead, BufReader};
+use testkit::wait_until;
 
 #[test]
 fn users_get_what_their_roles_allow() {
@@ -66,4 +68,52 @@ fn users_get_what_their_roles_allow() {
     (0..2).for_each(|at| three.restart(at, "test"));
     assert_eq!(kv(&three, "--user root:secret user revoke ann web", "").0, 0);
     assert_eq!(kv(&three, "--user ann:pw get web/a", "").0, 2);
+}
+
+#[test]
+fn clients_that_have_a_password_go_on_when_authentication_is_enabled() {
+    let three = TestCluster::start();
+    let login = ["--user", "root:secret"];
+    let mut watch = three.start_kv(&[&login[..], &["watch", "price", "--rev", "1"]].concat());
+    let mut leader = three.start_kv(&[&login[..], &["elect", "boss", "ann", "--ttl", "60"]].concat());
+    let mut events = BufReader::new(watch.stdout.take().expect("the stream is piped")).lines();
+    let mut next_event = || events.next().expect("the watch goes on").expect("kv prints text");
+    three.ok(&["put", "price", "before"]);
+    assert!(next_event().contains("before"));
+    wait_until("ann is elected", || three.kv(&["elect", "boss"], "").0 == 0);
+    // The user does not even exist when they start.
+    assert_eq!(three.kv(&["user", "add", "root", "--role", "root"], "secret\n").0, 0);
+    three.ok(&["auth", "enable"]);
+    three.ok(&[&login[..], &["put", "price", "after"]].concat());
+    assert!(next_event().contains("after"));
+    three.ok(&[&login[..], &["delete", "boss/", "--prefix"]].concat());
+    assert_eq!(leader.wait().expect("kv exits").code(), Some(1), "it notices the loss, and is not denied");
+    watch.kill().and_then(|()| watch.wait()).expect("kv is running");
+}
+
+#[test]
+fn every_name_that_is_accepted_can_log_in() {
+    let three = TestCluster::start();
+    let longest = "é".repeat(127);
+    let names = ["root", "system", "system:node:1", " a b ", &longest];
+    for name in names {
+        assert_eq!(three.kv(&["user", "add", name, "--role", "root"], "pass:word\n").0, 0, "{name}");
+    }
+    for (kind, name) in
+        [("user", &"é".repeat(128)[..]), ("user", "two\nlines"), ("role", &"r".repeat(100_000))]
+    {
+        let (code, _, error) =
+            three.kv(&[kind, "add", name, "--no-password"][..if kind == "user" { 4 } else { 3 }], "");
+        assert!(code == 2 && error.contains("invalid name") && error.len() < 200, "{error}");
+    }
+    three.ok(&["role", "add", "archive"]);
+    three.ok(&["role", "grant", "archive", "read", "a", &"z".repeat(70_000)]);
+    assert!(three.ok(&["role", "list"]).len() < 71_000);
+    three.ok(&["auth", "enable"]);
+    for name in names {
+        assert!(three.ok(&["--user", &format!("{name}:pass:word"), "auth", "status"]).contains(name));
+        let output =
+            three.kv_command(&["--user", name, "auth", "status"]).env("KV_PASSWORD", "pass:word").output();
+        assert!(String::from_utf8_lossy(&output.expect("kv starts").stdout).contains(name), "{name}");
+    }
 }

@@ -88,7 +88,9 @@ impl FakeNode {
                 let lasts = leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
                 NodeRpcResponse::Renew(Ok(lasts.collect()))
             }
-            NodeRpcRequest::KnownCommands {} | NodeRpcRequest::PairsAt { .. } => {
+            NodeRpcRequest::KnownCommands {}
+            | NodeRpcRequest::PairsAt { .. }
+            | NodeRpcRequest::Rotation { .. } => {
                 unreachable!("the HTTP API has no commands of its own")
             }
             // The tests of the `kvserver` program cover what these calls do.

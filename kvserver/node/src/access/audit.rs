@@ -2,19 +2,27 @@
 //!
 //! Invariant: keys appear, but values, passwords, hashes and tokens never do.
 
-use kv_cluster::auth::{Client, describe_keys};
+use kv_cluster::auth::{Channel, Client, describe_keys};
 use kv_cluster::protocol::{NodeError, StoreResult};
 use kv_store::auth::{Access, AuthChange, AuthError, Caller};
 use kv_store::{Answer, Command, Done, Keys, Operation, Requirement};
 use kvclient::protocol::{KvCall, KvOutcome};
+use std::borrow::Cow;
 
 fn write(client: &Client, user: &str, action: &str, result: &str) {
     let from = client.address.map_or_else(|| "local".to_owned(), |address| address.to_string());
     tracing::info!(target: "audit", user, from, action, result, "audit");
 }
 
-fn name(caller: &Caller) -> &str {
-    caller.name().unwrap_or(if *caller == Caller::Server { "(server)" } else { "(anonymous)" })
+fn name<'a>(client: &Client, caller: &'a Caller) -> Cow<'a, str> {
+    match (caller, &client.channel) {
+        (Caller::User { name, .. }, _) => name.into(),
+        (_, Channel::ServerCertificate(certificate)) => {
+            format!("(server {})", certificate.server_names()).into()
+        }
+        (Caller::Server, _) => "(server)".into(),
+        (Caller::Anonymous, _) => "(anonymous)".into(),
+    }
 }
 
 /// Returns an error's message without its advice.
@@ -24,10 +32,10 @@ fn reason(why: &impl ToString) -> String {
 
 pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: &Result<T, NodeError>) {
     match result {
-        Ok(_) => write(client, name(caller), action, "ok"),
+        Ok(_) => write(client, &name(client, caller), action, "ok"),
         // The client repeats the request until it is complete.
         Err(NodeError::UnderWay) => {}
-        Err(why) => write(client, name(caller), action, &reason(why)),
+        Err(why) => write(client, &name(client, caller), action, &reason(why)),
     }
 }
 
@@ -43,7 +51,7 @@ pub(super) async fn unless_cancelled<T>(
     impl Drop for Guard<'_> {
         fn drop(&mut self) {
             if let Some(action) = self.2 {
-                write(self.0, name(self.1), action, &reason(&NodeError::Unknown));
+                write(self.0, &name(self.0, self.1), action, &reason(&NodeError::Unknown));
             }
         }
     }
@@ -58,6 +66,10 @@ pub(super) fn failed_login(client: &Client, user: &str, why: AuthError) {
     write(client, user, "log in", &reason(&why));
 }
 
+pub(super) fn former_member(client: &Client) {
+    write(client, &name(client, &Caller::Anonymous), "log in", "not a member");
+}
+
 pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<'_>, why: AuthError) {
     let action = match requirement {
         Requirement::Keys(Access::Read, keys) => format!("read {}", describe(keys)),
@@ -70,7 +82,7 @@ pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<
             "administer".to_owned()
         }
     };
-    write(client, name(caller), &action, &reason(&why));
+    write(client, &name(client, caller), &action, &reason(&why));
 }
 
 pub(super) fn record_outcome(
@@ -86,7 +98,7 @@ pub(super) fn record_outcome(
         Ok(_) => "ok".to_owned(),
         Err(why) => reason(why),
     };
-    write(client, name(caller), action, &result);
+    write(client, &name(client, caller), action, &result);
 }
 
 pub(super) fn record_command(
@@ -102,7 +114,7 @@ pub(super) fn record_command(
     };
     let action = describe_command(command, done);
     if !action.is_empty() {
-        write(client, name(caller), &action, &result);
+        write(client, &name(client, caller), &action, &result);
     }
 }
 

@@ -6,16 +6,15 @@ use crate::access::audit;
 use crate::access::logins::unix_time;
 use crate::access::secrets::random_bytes;
 use crate::membership::announcements::{Announcements, Invitation};
+use crate::membership::metadata::Metadata;
 use crate::requests::node_service::{CONFIRMATION_TIMEOUT, NodeService};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_cluster::auth::Client;
-use kv_cluster::certificates::anchor;
 use kv_cluster::join::{Enrollment, EnrollmentRequest, JoinToken};
 use kv_cluster::protocol::NodeError;
+use kv_cluster::tls::Authority;
 use kv_store::auth::{Caller, Secret};
-use std::fs;
-use std::path::PathBuf;
 
 /// How long an expired token is remembered, so that the reason for refusing it can be given.
 const MEMORY_SECONDS: u64 = 7 * 86_400;
@@ -29,20 +28,34 @@ fn refusal(why: &str) -> NodeError {
 }
 
 impl NodeService {
-    /// Returns the files of the cluster's certificate authority: the certificate and the key.
-    fn authority_files(&self) -> Result<[PathBuf; 2], NodeError> {
-        let files = self.0.tls.as_ref().zip(self.0.settings.authority_key.clone());
-        files.map(|(tls, key)| [tls.files().authority.clone(), key]).ok_or_else(|| {
-            NodeError::Invalid(format!(
-                "cannot use join tokens: {} does not have the key of the cluster's certificate authority. Create the \
-                 cluster with --security-auto, or set --security-authority-key",
+    /// Returns the CA and its key, which a new machine receives.
+    fn shared_authority(&self) -> Result<(Authority, Secret<String>), NodeError> {
+        let refusal = |cause: &str| NodeError::Invalid(format!("cannot use join tokens: {cause}"));
+        let files = self.issuer_files().ok_or_else(|| {
+            refusal(&format!(
+                "{} does not have the key of the cluster's certificate authority. Create the cluster with \
+                 --security-auto, or set --security-authority-key",
                 self.0.settings.me
             ))
-        })
+        })?;
+        let authority = files.authority().map_err(|error| refusal(&error.to_string()))?;
+        let key = authority.shareable_key().ok_or_else(|| {
+            refusal(
+                "a token hands out the CA's key, and raftlab did not generate this one. Give the new server a \
+                 certificate from that CA, and start it without a token",
+            )
+        })?;
+        Ok((authority, key))
+    }
+
+    fn check_not_rotating(&self) -> Result<(), NodeError> {
+        let refusal =
+            "cannot use join tokens: the CA is being replaced. Run `kv cluster rotate-ca --finish` first";
+        if self.is_rotating() { Err(NodeError::Invalid(refusal.to_owned())) } else { Ok(()) }
     }
 
     /// Changes the announcements, starting from their latest state.
-    async fn update_latest<T>(
+    pub(super) async fn update_latest<T>(
         &self,
         change: impl Fn(&mut Announcements) -> Result<T, NodeError>,
     ) -> Result<T, NodeError> {
@@ -52,10 +65,11 @@ impl NodeService {
     }
 
     pub(crate) async fn create_join_token(&self, seconds: u64) -> Result<JoinToken, NodeError> {
-        let [certificate, _] = self.authority_files()?;
-        let authority = anchor(&certificate).map_err(|why| NodeError::Invalid(why.to_string()))?;
+        let authority =
+            self.shared_authority()?.0.anchor().map_err(|why| NodeError::Invalid(why.to_string()))?;
         let (token, now) = (JoinToken { secret: Secret(random_bytes()), authority }, unix_time().as_secs());
         self.update_latest(|all| {
+            self.check_not_rotating()?;
             all.invitations.retain(|_, old| old.expiry.saturating_add(MEMORY_SECONDS) > now);
             let invitation = Invitation { expiry: now.saturating_add(seconds), used: None };
             all.invitations.insert(fingerprint(&token.secret), invitation);
@@ -80,17 +94,15 @@ impl NodeService {
 
     async fn redeem(&self, request: &EnrollmentRequest) -> Result<Enrollment, NodeError> {
         // Read the files first, so that a failure does not use up the token.
-        let unreadable =
-            |why| NodeError::Invalid(format!("cannot read the certificate authority's files: {why}"));
-        let [authority, key] =
-            self.authority_files()?.map(|file| fs::read_to_string(file).map_err(unreadable));
-        let (authority, authority_key) = (authority?, Secret(key?));
+        let (authority, authority_key) = self.shared_authority()?;
+        let authority = authority.certificate_pem();
         let (hash, attempt) = (fingerprint(&request.secret), fingerprint(&request.attempt));
         let redeem = |all: &mut Announcements| {
+            self.check_not_rotating()?;
             let next = match request.server {
-                Some(server) if self.0.disks.all(self.0.settings.me).contains_key(&server) => Err(format!(
-                    "ID {server} has already been used. Remove the ID, and the cluster assigns one"
-                )),
+                Some(server) if server == self.0.settings.me || self.0.admission.is_used(server) => Err(
+                    format!("ID {server} has already been used. Remove the ID, and the cluster assigns one"),
+                ),
                 Some(server) => Ok(server),
                 None => all.next_id(self.0.book.servers()),
             };

@@ -4,19 +4,21 @@
 //! - bcrypt never runs on the server's thread.
 //! - Attempts for one user from one address are checked one at a time, with growing pauses after failures. Other
 //!   addresses are not affected, so nobody can lock a user out from elsewhere.
+//! - Repeating a wrong password is not a guess. It neither waits for its turn nor delays other attempts.
+//! - A correct password does not shorten the pauses of somebody who is guessing from the same address.
 
 use crate::access::secrets::random_bytes;
 use crate::access::tokens::{self, Tokens};
 use hmac_sha256::HMAC;
 use kv_store::Bytes;
 use kv_store::auth::{Auth, AuthError, Caller, Secret, User};
-use std::cell::RefCell;
-use std::collections::HashMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
 /// etcd's default. One hash takes about 70 ms.
 const BCRYPT_COST: u32 = 10;
@@ -24,7 +26,7 @@ const BCRYPT_COST: u32 = 10;
 const MAX_PASSWORD_BYTES: usize = 72;
 /// The number of hashes that are computed at a time. Logins must not starve the threads that serve requests.
 const MAX_HASHES: usize = 2;
-/// The number of consecutive failures that cause no pause.
+/// The number of failures that cause no pause.
 const FREE_FAILURES: u32 = 2;
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -33,12 +35,55 @@ const MAX_WAIT: Duration = Duration::from_secs(3);
 /// How long attempts are remembered.
 const MEMORY: Duration = Duration::from_secs(600);
 
+/// The time without a failure after which the pauses start over.
+const QUIET_PERIOD: Duration = Duration::from_secs(60);
+/// The number of wrong passwords that are remembered for one user and address.
+const MAX_WRONG_PASSWORDS: usize = 32;
+
+/// Stands for a name, a password and the hash that it was compared with.
+type Fingerprint = [u8; 32];
+
+#[derive(Clone, Copy)]
+struct Failures {
+    count: u32,
+    last: Instant,
+}
+
 /// The attempts for one user from one address.
 struct Attempts {
-    failures: u32,
-    last: Instant,
-    /// The fingerprint of the last correct password and its hash. HTTP clients send their password with every request.
-    verified: Option<[u8; 32]>,
+    turn: Mutex<()>,
+    last_use: Cell<Instant>,
+    failures: Cell<Failures>,
+    /// The last correct password. HTTP clients send their password with every request.
+    verified: Cell<Option<Fingerprint>>,
+    wrong: RefCell<VecDeque<Fingerprint>>,
+}
+
+/// A name and a password to verify.
+pub(super) struct Claim {
+    pub(super) name: String,
+    password: String,
+    /// The user with this name, if there is one.
+    pub(super) user: Option<User>,
+}
+
+impl Claim {
+    /// Returns the ways to read a login. Clients split `name:password` at the first colon, which may be part of the name.
+    pub(super) fn all(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
+        let joined = format!("{name}:{password}");
+        let claim = |colon: usize| {
+            let name = &joined[..colon];
+            Claim {
+                name: name.to_owned(),
+                password: joined[colon + 1..].to_owned(),
+                user: auth.users.get(name).cloned(),
+            }
+        };
+        let colons = joined.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
+        let known: Vec<Claim> =
+            colons.filter(|colon| auth.users.contains_key(&joined[..*colon])).map(claim).collect();
+        if known.is_empty() { vec![claim(name.len())] } else { known }
+    }
 }
 
 /// The address, and the name of an existing user. All other names share `None`.
@@ -46,7 +91,7 @@ type Source = (Option<IpAddr>, Option<String>);
 
 /// The login state of one server.
 pub(crate) struct Logins {
-    attempts: RefCell<HashMap<Source, Rc<Mutex<Attempts>>>>,
+    attempts: RefCell<HashMap<Source, Rc<Attempts>>>,
     tokens: RefCell<Tokens>,
     hashing: Semaphore,
     fingerprint_key: [u8; 32],
@@ -83,50 +128,86 @@ impl Logins {
         self.off_thread(move || hash(&password)).await.ok_or(AuthError::TooManyAttempts)
     }
 
-    /// Verifies a password. `user` is the user with this name, if there is one.
-    pub(super) async fn verify_password(
+    /// Returns the user of the first claim whose password is correct.
+    pub(super) async fn verify_any(
         &self,
         from: Option<IpAddr>,
-        name: &str,
-        user: Option<User>,
-        password: &str,
+        claims: &[Claim],
     ) -> Result<Caller, AuthError> {
-        let attempts = self.attempts((from, user.is_some().then(|| name.to_owned())));
-        let mut attempts =
-            timeout(MAX_WAIT, attempts.lock()).await.map_err(|_| AuthError::TooManyAttempts)?;
-        if let Some(doublings) = attempts.failures.checked_sub(FREE_FAILURES + 1) {
-            sleep_until((attempts.last + MAX_PAUSE.min(FIRST_PAUSE * (1 << doublings.min(16)))).into()).await;
+        let mut result = Err(AuthError::LoginFailed);
+        for claim in claims {
+            result = self.verify_password(from, claim).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    async fn verify_password(&self, from: Option<IpAddr>, claim: &Claim) -> Result<Caller, AuthError> {
+        let Claim { name, password, user } = claim;
+        let stored =
+            user.as_ref().map(|user| user.password.clone().ok_or(AuthError::NoPassword)).transpose()?;
+        let stored = stored.map(|Secret(hash)| hash);
+        let attempts = self.attempts((from, user.is_some().then(|| name.clone())));
+        let fingerprint = HMAC::mac(labrpc::encode(&(&stored, name, password)), self.fingerprint_key);
+        let is_repeated = || attempts.wrong.borrow().contains(&fingerprint);
+        let turn = if is_repeated() {
+            None
+        } else {
+            Some(timeout(MAX_WAIT, attempts.turn.lock()).await.map_err(|_| AuthError::TooManyAttempts)?)
+        };
+        // The attempt before this one may have had the same password.
+        let Some(_turn) = turn.filter(|_| !is_repeated()) else {
+            sleep(FIRST_PAUSE).await;
+            return Err(AuthError::LoginFailed);
+        };
+        let before = attempts.failures.get();
+        let count = if before.last.elapsed() < QUIET_PERIOD { before.count } else { 0 };
+        if let Some(doublings) = count.checked_sub(FREE_FAILURES + 1) {
+            sleep_until((before.last + MAX_PAUSE.min(FIRST_PAUSE * (1 << doublings.min(16)))).into()).await;
         }
         // The failure is counted first, because the client may hang up instead of waiting for it.
-        (attempts.failures, attempts.last) = (attempts.failures.saturating_add(1), Instant::now());
-        let (stored, password_revision) = match user {
-            Some(user) => (Some(user.password.ok_or(AuthError::NoPassword)?.0), Some(user.password_revision)),
-            None => (None, None),
-        };
-        let pair = [stored.as_deref().unwrap_or_default(), &[0], password.as_bytes()].concat();
-        if !attempts.verified.is_some_and(|known| HMAC::verify(&pair, self.fingerprint_key, &known)) {
-            let password = password.to_owned();
+        attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
+        if attempts.verified.get() != Some(fingerprint) {
+            let password = password.clone();
             let matches = self.off_thread(move || match stored {
                 Some(stored) => bcrypt::verify(password, &String::from_utf8_lossy(&stored)).unwrap_or(false),
                 // An unknown user takes as long as a wrong password.
                 None => std::hint::black_box(hash(&password)).0.is_empty(),
             });
             if matches.await != Some(true) {
+                let mut wrong = attempts.wrong.borrow_mut();
+                wrong.push_front(fingerprint);
+                wrong.truncate(MAX_WRONG_PASSWORDS);
                 return Err(AuthError::LoginFailed);
             }
-            attempts.verified = Some(HMAC::mac(&pair, self.fingerprint_key));
+            attempts.verified.set(Some(fingerprint));
         }
-        attempts.failures = 0;
-        Ok(Caller::User { name: name.to_owned(), password_revision })
+        attempts.failures.set(before);
+        Ok(Caller::User {
+            name: name.clone(),
+            password_revision: user.as_ref().map(|user| user.password_revision),
+        })
     }
 
-    fn attempts(&self, source: Source) -> Rc<Mutex<Attempts>> {
+    fn attempts(&self, source: Source) -> Rc<Attempts> {
         let mut all = self.attempts.borrow_mut();
         if all.len() == all.capacity() && !all.contains_key(&source) {
-            all.retain(|_, attempts| attempts.try_lock().map_or(true, |idle| idle.last.elapsed() < MEMORY));
+            all.retain(|_, attempts| attempts.last_use.get().elapsed() < MEMORY);
         }
-        let new = || Rc::new(Mutex::new(Attempts { failures: 0, last: Instant::now(), verified: None }));
-        all.entry(source).or_insert_with(new).clone()
+        let now = Instant::now();
+        let attempts = all.entry(source).or_insert_with(|| {
+            Rc::new(Attempts {
+                turn: Mutex::default(),
+                last_use: Cell::new(now),
+                failures: Cell::new(Failures { count: 0, last: now }),
+                verified: Cell::default(),
+                wrong: RefCell::default(),
+            })
+        });
+        attempts.last_use.set(now);
+        attempts.clone()
     }
 
     pub(super) fn issue_token(&self, auth: &Auth, caller: &Caller) -> Secret<String> {

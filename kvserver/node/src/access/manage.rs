@@ -7,6 +7,21 @@ use kv_cluster::protocol::NodeError;
 use kv_store::auth::{Auth, AuthChange, AuthError, Caller};
 use kv_store::{Command, Requirement};
 
+/// The longest name of a new user or role. It must fit into a handshake and into a header.
+const MAX_NAME_BYTES: usize = 255;
+
+/// Checks a new name. The store accepts any, because logs and snapshots from earlier versions may contain it.
+fn check_name(name: &str) -> Result<(), NodeError> {
+    let cause = if name.len() > MAX_NAME_BYTES {
+        format!("is longer than {MAX_NAME_BYTES} bytes")
+    } else if name.contains(char::is_control) {
+        "contains a control character, such as a line break".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(NodeError::Invalid(format!("invalid name: it {cause}. Choose another one")))
+}
+
 impl Session {
     pub(super) async fn manage(&self, request: AuthRequest) -> Result<AuthResponse, NodeError> {
         let logins = &self.0.node.0.logins;
@@ -18,6 +33,13 @@ impl Session {
             self.catch_up().await?;
         }
         let caller = self.authorize(requirement).await?;
+        if let AuthRequest::AddUser(name, _)
+        | AuthRequest::Change(
+            AuthChange::AddUser { user: name, .. } | AuthChange::AddRole { role: name },
+        ) = &request
+        {
+            check_name(name)?;
+        }
         let change = match request {
             AuthRequest::WhoAmI => {
                 return Ok(AuthResponse::Caller(

@@ -14,6 +14,7 @@ mod audit;
 mod enrollment;
 pub(crate) mod logins;
 mod manage;
+mod rotation;
 mod rpc;
 pub(crate) mod secrets;
 pub(crate) mod session;

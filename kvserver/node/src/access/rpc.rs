@@ -7,16 +7,18 @@
 use crate::access::audit;
 use crate::access::session::Session;
 use crate::replication::access_for;
-use kv_cluster::auth::{AuthRequest, AuthResponse, keys_with_prefix};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
     BackupPart, Check, Consistency, Events, Lease, NodeError, NodeRpc, NodeStatus, OperationResult, Page,
     Pairs, ReadValue, StoreResult,
 };
-use kv_store::auth::{Access, AuthError};
+use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
+use kv_store::auth::{Access, AuthError, Caller};
 use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Refusal, Requirement, Revision};
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
 use kvclient::remote::Handlers;
+use labrpc::LocalBoxFuture;
 use raft::core::{Index, Server};
 use tarpc::context::Context;
 
@@ -44,6 +46,14 @@ impl Session {
         let is_listed = node.0.settings.members.get(&server).is_some_and(|listed| listed == address);
         let is_restored = is_listed && !node.0.book.initial_members.contains(&server);
         node.0.tls.is_none() && (is_restored || node.announcements().added_at(address) == Some(server))
+    }
+
+    fn execute_again(
+        self,
+        context: Context,
+        command: Command,
+    ) -> LocalBoxFuture<'static, StoreResult<Answer>> {
+        Box::pin(self.execute(context, command))
     }
 
     /// Returns a description of a write if the audit log records writes.
@@ -146,7 +156,7 @@ impl NodeRpc for Session {
         self.guard_read(reading(&read.keys.clone()), self.node().find(context, read, how)).await
     }
 
-    async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
+    async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
         let caller = match (self.authorize(Requirement::Command(&command)).await, &command) {
             (_, Command::Auth(_)) => {
                 return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
@@ -159,9 +169,13 @@ impl NodeRpc for Session {
         };
         let audited = self.audited(|| Some(command.clone()));
         let action = audited.as_ref().map(|command| audit::describe_command(command, None));
+        let again = self.has_unused_credentials(&caller).then(|| command.clone());
         let request = Box::pin(self.0.node.execute_as(&caller, command));
         let result =
             self.lift(audit::unless_cancelled(&self.0.client, &caller, action.as_deref(), request).await);
+        if let (Err(NodeError::Auth(_)), Some(command)) = (&result, again) {
+            return self.execute_again(context, command).await;
+        }
         if let Some(command) = audited {
             audit::record_command(&self.0.client, &caller, &command, &result);
         }
@@ -175,8 +189,17 @@ impl NodeRpc for Session {
         from: Option<Revision>,
         within_ms: u64,
     ) -> StoreResult<Events> {
-        let caller = self.authorize(reading(&keys)).await?;
-        self.lift(Box::pin(self.0.node.events_as(caller, keys, from, within_ms)).await)
+        let mut caller = self.authorize(reading(&keys)).await?;
+        let from = Some(Box::pin(self.0.node.watch_start(from)).await?);
+        loop {
+            let may_retry = self.has_unused_credentials(&caller);
+            let events = Box::pin(self.0.node.events_as(caller, keys.clone(), from, within_ms)).await;
+            let is_denied = matches!(events, Ok(Err(Refusal::Auth(_))));
+            if !(is_denied && may_retry || self.has_left()) {
+                return self.lift(events);
+            }
+            caller = self.authorize(reading(&keys)).await?;
+        }
     }
 
     async fn renew(self, context: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
@@ -234,10 +257,23 @@ impl NodeRpc for Session {
     ) -> Result<(), NodeError> {
         let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
         let join = Box::pin(self.node().join(context, server, address, instead_of));
-        match instead_of {
-            None if is_expected => join.await,
-            None => self.as_root(format!("add server {server}"), join).await,
-            Some(old) => self.as_root(format!("replace server {old} with {server}"), join).await,
+        let action = match instead_of {
+            None if is_expected => return join.await,
+            None => format!("add server {server}"),
+            Some(old) => format!("replace server {old} with {server}"),
+        };
+        let admission = &self.0.node.0.admission;
+        match &self.0.client.channel {
+            Channel::ServerCertificate(certificate) if admission.may_join(server, certificate) => {
+                admission.applicants.borrow_mut().insert(server, certificate.key());
+                let result = join.await;
+                if result.is_ok() {
+                    admission.applicants.borrow_mut().remove(&server);
+                }
+                audit::record(&self.0.client, &Caller::Server, &action, &result);
+                result
+            }
+            _ => self.as_root(action, join).await,
         }
     }
 
@@ -263,6 +299,16 @@ impl NodeRpc for Session {
     async fn join_token(self, context: Context, seconds: u64) -> Result<JoinToken, NodeError> {
         self.as_root("create a join token".to_owned(), Box::pin(self.node().join_token(context, seconds)))
             .await
+    }
+
+    async fn rotation(self, context: Context, request: RotationRequest) -> Result<RotationStatus, NodeError> {
+        if request == RotationRequest::Status {
+            self.authorize(Requirement::Root).await?;
+            return Box::pin(self.node().rotation(context, request)).await;
+        }
+        let action =
+            if request == RotationRequest::Start { "trust a new CA" } else { "finish replacing the CA" };
+        self.as_root(action.to_owned(), Box::pin(self.node().rotation(context, request))).await
     }
 
     async fn auth(self, _: Context, request: AuthRequest) -> Result<AuthResponse, NodeError> {

@@ -1,12 +1,14 @@
 //! A client's view of the server: establishes who the client is, and checks its permissions.
 
 use crate::access::audit;
+use crate::access::logins::Claim;
 use crate::membership::address_book::Stage;
 use crate::requests::engine::Backend;
 use crate::requests::node_service::{CONFIRMATION_TIMEOUT, NodeService};
 use kv_cluster::Reservation;
 use kv_cluster::auth::{Channel, Client, Credentials};
 use kv_cluster::protocol::{NodeError, NodeRpc};
+use kv_cluster::tls::PeerCertificate;
 use kv_store::auth::{Auth, AuthError, Caller};
 use kv_store::{Requirement, Store};
 use kvclient::protocol::Op;
@@ -26,6 +28,8 @@ pub(crate) struct State {
     is_legacy: bool,
     /// The user whose credentials have been verified.
     login: OnceCell<Caller>,
+    /// Whether the client's certificate has been accepted as a member's.
+    was_member: Cell<bool>,
     /// The client IDs that were assigned in this session.
     pub(super) client_ids: RefCell<BTreeSet<u32>>,
     /// The operation ID that was reserved in the handshake, until it is used.
@@ -39,6 +43,7 @@ impl Session {
             client,
             is_legacy,
             login: OnceCell::new(),
+            was_member: Cell::new(false),
             client_ids: RefCell::default(),
             reserved: Cell::new(None),
         }))
@@ -103,6 +108,7 @@ impl Session {
         let Some(credentials) = client.credentials.as_ref().filter(|_| is_enabled) else {
             return match &client.channel {
                 Channel::Server => Ok(Caller::Server),
+                Channel::ServerCertificate(certificate) => self.identify_server(certificate).await,
                 Channel::Certificate(name) => {
                     Ok(Caller::User { name: name.clone(), password_revision: None })
                 }
@@ -120,15 +126,51 @@ impl Session {
                 .with_auth(|auth| logins.verify_token(auth, &token.0))
                 .unwrap_or(Err(AuthError::InvalidToken))?,
             Credentials::Password(name, password) => {
-                let user = self.with_auth(|auth| auth.users.get(name).cloned()).flatten();
+                let claims = self.with_auth(|auth| Claim::all(auth, name, &password.0)).unwrap_or_default();
                 // An unknown name may be a password that was typed into the wrong field.
-                let shown = if user.is_some() { name } else { "(unknown)" };
-                let verified =
-                    logins.verify_password(client.address.map(|at| at.ip()), name, user, &password.0).await;
+                let known = claims.iter().find(|claim| claim.user.is_some());
+                let shown = known.map_or("(unknown)", |claim| &claim.name);
+                let verified = logins.verify_any(client.address.map(|at| at.ip()), &claims).await;
                 verified.inspect_err(|why| audit::failed_login(client, shown, *why))?
             }
         };
         Ok(login.get_or_init(|| caller).clone())
+    }
+
+    async fn identify_server(&self, certificate: &PeerCertificate) -> Result<Caller, AuthError> {
+        let admission = &self.0.node.0.admission;
+        if !admission.is_own(certificate) {
+            // The server may have just been removed. Without a leader, nothing can be written or confirmed anyway.
+            let _ = self.refresh().await;
+        }
+        if !admission.is_member(certificate).await {
+            audit::former_member(&self.0.client);
+            return Err(AuthError::UnknownCertificate);
+        }
+        self.0.was_member.set(true);
+        Ok(Caller::Server)
+    }
+
+    /// Whether the client has acted as a member, and no longer is one.
+    pub(super) fn has_left(&self) -> bool {
+        matches!(&self.0.client.channel, Channel::ServerCertificate(certificate)
+            if self.0.was_member.get() && !self.0.node.0.admission.is_known_member(certificate))
+    }
+
+    /// Whether the client has credentials that were not verified for `caller`, because authentication was disabled. If it
+    /// has been enabled since, a denied request deserves a second attempt.
+    pub(super) fn has_unused_credentials(&self, caller: &Caller) -> bool {
+        self.0.client.credentials.is_some() && self.0.login.get() != Some(caller)
+    }
+
+    /// Returns a function that tells whether a stream that starts now has lost the identity with which it started.
+    pub(crate) fn watch_identity(&self) -> impl Fn() -> bool {
+        let was_enabled = self.is_enabled();
+        let keeps_identity = || match &self.0.client.channel {
+            Channel::Certificate(name) => self.with_auth(|auth| auth.users.contains_key(name)) == Some(true),
+            channel => matches!(channel, Channel::Server | Channel::ServerCertificate(_)),
+        };
+        move || self.has_left() || (!was_enabled && self.is_enabled() && !keeps_identity())
     }
 
     pub(super) fn permits(&self, caller: &Caller, requirement: Requirement<'_>) -> Result<(), AuthError> {
@@ -183,7 +225,9 @@ impl Session {
     /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a success is also based on the
     /// latest state.
     pub(crate) async fn authorize_latest(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
-        if self.0.client.channel != Channel::Server || self.0.client.credentials.is_some() {
+        if !matches!(self.0.client.channel, Channel::Server | Channel::ServerCertificate(_))
+            || self.0.client.credentials.is_some()
+        {
             self.refresh().await?;
         }
         self.authorize(requirement).await
@@ -198,7 +242,7 @@ impl Session {
         self.authorize(requirement).await?;
         let version = self.with_auth(Auth::version);
         let result = read.await;
-        if self.with_auth(Auth::version) != version {
+        if self.with_auth(Auth::version) != version || self.has_left() {
             self.authorize(requirement).await?;
         }
         result

@@ -10,6 +10,7 @@ use crate::etcd::messages::{
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::membership::announcements::{Added, Announcements, Moved, address_of};
+use crate::membership::metadata::Metadata;
 use kv_cluster::protocol::{self, NodeError};
 use labrpc::context;
 use raftlab_types::Server;

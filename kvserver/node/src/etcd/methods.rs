@@ -10,8 +10,10 @@ use http::{HeaderMap, HeaderName};
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{EtcdMetrics, MethodMetrics};
 use kv_store::Requirement;
+use kv_store::auth::AuthError;
 use std::collections::BTreeMap;
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -117,7 +119,12 @@ async fn stream_interrupted<N: Node>(ctx: &ServerContext<N>, call: &Call) -> Sta
             _ => pending().await,
         }
     };
+    // This needs no waker: it is polled before the stream sends or handles anything.
+    let has_changed = ctx.node.watch_identity();
+    let changed = poll_fn(|_| if has_changed() { Poll::Ready(()) } else { Poll::Pending });
     tokio::select! {
+        // etcd's clients then log in with the password that they have, and resume the stream.
+        () = changed => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
         () = lost => Status::no_leader(),
         () = ctx.stopping() => NodeError::Stopping.into(),
     }
@@ -184,6 +191,8 @@ async fn dispatch_others<N: Node>(
     let (service, method) = method.split_once('/').unwrap_or_default();
     if let Some(requirement) = requirement(service, method, ctx.node.lacks_certificate()) {
         ctx.node.authorize(requirement).await.map_err(|why| match why {
+            // Clients log in again when they see this error.
+            NodeError::Auth(AuthError::InvalidToken) => why.into(),
             // For these methods, etcd passes on its internal errors.
             NodeError::Auth(why) if service == "etcdserverpb.Maintenance" && method != "Alarm" => {
                 Status::new(Code::Unknown, Status::from(why).text.replace("etcdserver: ", "auth: "))
@@ -362,4 +371,34 @@ pub(crate) fn metrics(all: &EtcdMetrics) -> BTreeMap<&'static str, MethodMetrics
         (*method, all.method(service, name, kind(method)))
     };
     ROUTES.iter().map(of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_up_to_eight_digits_and_a_unit() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..5_000 {
+            let mut text: String = (0..random.usize(0..11))
+                .filter_map(|_| random.choice(*b"0001234567899+ S").map(char::from))
+                .collect();
+            let (unit, nanoseconds) =
+                [('H', 3_600_000_000_000), ('m', 1_000_000), ('n', 1), ('s', 0)][random.usize(0..4)];
+            let is_valid =
+                nanoseconds > 0 && text.len() <= 8 && text.bytes().all(|byte| byte.is_ascii_digit());
+            let expected = text.parse::<u128>().ok().filter(|_| is_valid).map(|count| count * nanoseconds);
+            text.push(unit);
+            let headers = HeaderMap::from_iter([(
+                HeaderName::from_static("grpc-timeout"),
+                text.parse().expect("ASCII"),
+            )]);
+            assert_eq!(
+                parse_timeout(&headers).ok().flatten().map(|timeout| timeout.as_nanos()),
+                expected,
+                "{text}"
+            );
+        }
+    }
 }

@@ -33,8 +33,13 @@ pub trait Node: NodeRpc + Clone + 'static {
     /// Returns the server as the same client sees it with these credentials.
     fn with_credentials(&self, credentials: Credentials) -> Self;
 
-    /// Whether the client has connected with TLS, but without a certificate.
+    /// Whether the client has connected with TLS, but without a certificate that is enough on its own.
     fn lacks_certificate(&self) -> bool;
+
+    /// Returns a function that tells whether the client has to be identified again since this call.
+    fn watch_identity(&self) -> impl Fn() -> bool {
+        || false
+    }
 
     /// Returns the caller if it meets a requirement.
     fn authorize(&self, requirement: Requirement<'_>) -> impl Future<Output = Result<Caller, NodeError>>;

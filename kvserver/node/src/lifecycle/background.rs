@@ -69,6 +69,9 @@ pub(crate) fn start_tasks(node: &NodeService) {
     if *service == Service::Lab {
         host.spawn(Box::pin(node.clone().watch_for_migration()));
     }
+    if tls.is_some() && *service == Service::Store {
+        host.spawn(Box::pin(node.clone().follow_rotations()));
+    }
     host.spawn(Box::pin(node.clone().watch_space()));
     host.spawn(Box::pin(node.clone().watch_tolerance()));
     host.spawn(Box::pin(node.clone().report_progress()));

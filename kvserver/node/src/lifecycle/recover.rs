@@ -13,7 +13,8 @@ use crate::access::secrets;
 use crate::error::{StartError, failed_to};
 use crate::etcd::KEEP_REVISION;
 use crate::lifecycle::service_choice::Service;
-use crate::membership::announcements;
+use crate::membership::announcements::Announcements;
+use crate::membership::metadata::Metadata;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{Marker, clear, read_marked_cluster, write_cluster};
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
@@ -117,7 +118,7 @@ pub(crate) fn create_single_server_cluster(
             // from this data, even if the data is used twice.
             let microseconds = Revision::try_from(since_1970.as_micros()).unwrap_or_default();
             let store = &mut log.machine.store;
-            store.take_metadata(announcements::METADATA_NAME);
+            store.take_metadata(Announcements::NAME);
             store.replace_token_key(secrets::token_key());
             match mark {
                 Marker::Restoring if store.take_metadata(KEEP_REVISION).is_some() => {}
@@ -172,13 +173,18 @@ pub(crate) fn chown_to_dir_owner(data: &Path) -> io::Result<()> {
 /// Creates a directory and any missing parents, with the same owner as the nearest existing ancestor.
 #[cfg(unix)]
 pub(crate) fn make_folder(data: &Path) -> io::Result<()> {
-    use std::os::unix::fs::{MetadataExt, chown};
+    make_folder_with_mode(data, 0o700)
+}
+
+#[cfg(unix)]
+fn make_folder_with_mode(data: &Path, mode: u32) -> io::Result<()> {
+    use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
     if data.exists() {
         return Ok(());
     }
     let above = data.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    make_folder(above)?;
-    fs::create_dir(data)?;
+    make_folder_with_mode(above, 0o777)?;
+    fs::DirBuilder::new().mode(mode).create(data)?;
     let owner = above.metadata()?;
     if data.metadata()?.uid() == owner.uid() {
         Ok(())

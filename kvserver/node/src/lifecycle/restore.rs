@@ -59,8 +59,9 @@ pub fn restore(settings: &Settings, backup: impl Read) -> Result<u64, StartError
     let new = data.join(INCOMPLETE);
     // Write the marker first, so that a server started after an interruption reports that the data is incomplete.
     if fs::read_dir(data).map_err(failed_to("read the data directory"))?.next().is_none() {
-        let marked =
-            File::create(&new).and_then(|file| file.sync_all()).and_then(|()| File::open(data)?.sync_all());
+        let marked = labrpc::private::create(&new)
+            .and_then(|file| file.sync_all())
+            .and_then(|()| File::open(data)?.sync_all());
         marked.map_err(failed_to("store the backup"))?;
     }
     let mut wal = Wal::open(data, &settings.identity()?, settings.wal_options())?;
@@ -69,7 +70,7 @@ pub fn restore(settings: &Settings, backup: impl Read) -> Result<u64, StartError
         return refuse();
     }
     drop(wal);
-    let kept = File::create(&new).map_err(failed_to("store the backup"))?;
+    let kept = labrpc::private::create(&new).map_err(failed_to("store the backup"))?;
     let mut from = Tee { from: backup, to: BufWriter::new(&kept), hasher: Xxh3Default::new() };
     let keys =
         crate::replication::load(&mut from).map_err(failed_to("read the backup"))?.machine.store.count();

@@ -9,13 +9,15 @@ use crate::lifecycle::permits::Permits;
 use crate::lifecycle::restore;
 use crate::lifecycle::service_choice::Service;
 use crate::lifecycle::shutdown;
-use crate::membership::address_book::{AddressBook, InitialCluster, NextStart};
+use crate::membership::address_book::{AddressBook, InitialCluster, NextStart, Stage};
 use crate::membership::admission::Admission;
 use crate::membership::changes::Changes;
 use crate::membership::control::ControlRpc;
+use crate::membership::control_service::ApplicantService;
 use crate::membership::disk_history::DiskHistory;
 use crate::membership::disks::Disks;
 use crate::membership::join;
+use crate::membership::roster::Roster;
 use crate::network::acceptor::{Acceptor, Services, handler};
 use crate::network::clients::Clients;
 use crate::network::listeners::{AddedSockets, Listeners};
@@ -33,6 +35,7 @@ use crate::storage::backups::Backups;
 use crate::storage::cluster_files::{read_cluster, require_snapshot};
 use crate::storage::disk_copy::DiskCopy;
 use crate::storage::disk_machine::DiskMachine;
+use crate::storage::files::warn_if_shared;
 use crate::storage::origin;
 use crate::storage::replay::{NodeStore, replay_committed};
 use crate::storage::snapshots::{RaftInterceptor, Snapshotter, has_no_file};
@@ -47,7 +50,7 @@ use kvserver::KvServer;
 use labrpc::real::{self, HostOptions, RealHost};
 use labrpc::schema::{Header, RunId, SCHEMA};
 use labrpc::tcp::Listener;
-use labrpc::{Host, JsonLines};
+use labrpc::{Host, JsonLines, private};
 use raft::RaftRpc;
 use raft::core::{Durability, Index, Saved, Server, Snap};
 use raft::storage::Store;
@@ -159,6 +162,7 @@ fn open(
 ) -> Result<DiskState, StartError> {
     origin::check(settings)?;
     let mut wal = Wal::open(&settings.data, &settings.identity()?, settings.wal_options())?;
+    warn_if_shared(&settings.data);
     let saved = wal.load();
     let is_unused = saved == Saved::default();
     // A stored term alone does not determine the service.
@@ -232,7 +236,11 @@ fn open_trace(settings: &Settings, disk: &DiskState) -> Result<Option<JsonLines<
         scripted: Vec::new(),
         durability: Durability::Real,
     };
-    let file = File::create_new(&name).map_err(failed_to(format!("create the trace {}", name.display())))?;
+    let file = private::options()
+        .write(true)
+        .create_new(true)
+        .open(&name)
+        .map_err(failed_to(format!("create the trace {}", name.display())))?;
     JsonLines::new(file, &header).map(Some).map_err(failed_to("write the trace"))
 }
 
@@ -315,7 +323,12 @@ fn build(
     let (book, refusals) = (Rc::new(book), Refusals::default());
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let me = settings.me;
-    let admission = Admission::new(disks.clone(), book.clone(), tls.clone());
+    let roster = Roster::open(&settings.data).map_err(failed_to("read the data directory"))?;
+    if tls.is_some() && book.stage() == Stage::Checking && !book.newly_listed.is_empty() {
+        // This is how an operator introduces the current members to a server that knows none of them.
+        roster.report(last, book.newly_listed.clone());
+    }
+    let admission = Admission::new(disks.clone(), book.clone(), tls.clone(), roster);
     let caller = Caller {
         settings: &settings,
         recorder: host.recorder(),
@@ -364,7 +377,7 @@ fn build(
     let peer_service = PeerService {
         snapshots: wal.snapshots(),
         snapshot_requested: wanted.clone(),
-        book: book.clone(),
+        admission: admission.clone(),
         raft: server.raft().clone(),
     };
     let watched = server.clone();
@@ -391,6 +404,7 @@ fn build(
             clients: Box::new(Clients { node: node.clone(), last: last.clone() }),
             peer: handler(me, &last, peer_service.serve()),
             control: handler(me, &last, ControlRpc::serve(node.clone())),
+            applicant: handler(me, &last, ApplicantService(node.clone())),
             replica: store.map(|store| handler(me, &last, ReplicaRpc::serve(store.replica.clone()))),
             store: store.map(|store| handler(me, &last, StoreRpc::serve(store.leases.clone()))),
         },

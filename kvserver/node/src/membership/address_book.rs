@@ -12,10 +12,12 @@
 //! server announce its address at every start, because with NAT, different peers reach a server at different addresses.
 
 use crate::lifecycle::service_choice::Service;
+use crate::network::resolve::is_same_address;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{OUTDATED_FILE, name_file, read_cluster, write_cluster};
 use crate::storage::files::{bad_line, read, write};
 use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
+use futures::future::join_all;
 use raft::Raft;
 use raft::core::{Index, Role, Server};
 use serde::{Deserialize, Serialize};
@@ -89,6 +91,8 @@ pub(crate) struct AddressBook {
     /// The configured addresses of the other servers. These are tried as a fallback, because all servers may have moved
     /// at the same time.
     configured: BTreeMap<Server, String>,
+    /// The servers that the settings list for the first time.
+    pub(crate) newly_listed: BTreeSet<Server>,
     /// Candidate addresses for new servers. An address is adopted once the server responds at it.
     candidates: RefCell<BTreeMap<Server, String>>,
     /// The highest log index at which another server reported that this server is not a member.
@@ -158,6 +162,8 @@ impl AddressBook {
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines.map(|line| parse_entry(line).ok_or_else(|| bad_line(&folder.join("places"), line)));
         let mut places: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
+        let newly_listed =
+            settings.members.keys().copied().filter(|server| !places.contains_key(server)).collect();
         let told = initial.map(|initial| initial.addresses).unwrap_or_default();
         for (server, address) in told.iter().chain(&settings.members) {
             let place = ServerAddresses { address: address.clone(), http: None, start: 0 };
@@ -182,6 +188,7 @@ impl AddressBook {
             service,
             places: places.into(),
             configured: settings.members.clone(),
+            newly_listed,
             candidates: RefCell::default(),
             removed_at: Cell::new(0),
             stage: watch::Sender::new(stage),
@@ -253,7 +260,7 @@ impl AddressBook {
         self.stage.send_replace(Stage::Member);
     }
 
-    /// Whether a server belongs to this cluster, as a voter or a learner, and may connect.
+    /// Whether a server is, was or is about to be a member of this cluster.
     pub(crate) fn knows(&self, server: Server) -> bool {
         self.places.borrow().contains_key(&server)
     }
@@ -276,6 +283,18 @@ impl AddressBook {
         let configured =
             self.configured.get(&server).filter(|configured| Some(*configured) != known.as_ref());
         known.iter().chain(configured).cloned().collect()
+    }
+
+    /// Returns the one of these servers that has this address.
+    pub(crate) async fn server_at(
+        &self,
+        address: &str,
+        servers: impl Iterator<Item = Server>,
+    ) -> Option<Server> {
+        let matches = servers.map(async |server| {
+            is_same_address(address, &self.entry(server)?.address).await.then_some(server)
+        });
+        join_all(matches).await.into_iter().flatten().next()
     }
 
     /// Restricts connections to a server to this address; `None` removes the restriction.

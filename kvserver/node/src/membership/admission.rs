@@ -15,10 +15,13 @@ use crate::membership::disk_history::{
     DiskHistory, DiskIdentity, KnownServer, ProbeResult, Refusal, RefusalAction,
 };
 use crate::membership::disks::Disks;
+use crate::membership::roster::Roster;
 use crate::network::resolve::resolve;
+use crate::network::revocable::Revocable;
 use futures::future::join_all;
 use kv_cluster::Tls;
 use kv_cluster::handshake::{self, Hello, Purpose, ServerIdentity};
+use kv_cluster::tls::{KeyId, Trust};
 use labrpc::schema::Node;
 use labrpc::tcp::Stream;
 use labrpc::{decode, encode};
@@ -34,7 +37,7 @@ use tokio::time::timeout;
 
 /// The timeouts for connecting to a former address and for the response. Links may be slow, and encryption needs
 /// several round trips.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a handshake waits for a probe. The caller waits for one second in total, and then retries.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
@@ -59,12 +62,28 @@ pub(crate) struct Admission {
     pub(crate) tls: Option<Tls>,
     /// Set when Raft starts.
     pub(crate) raft: OnceCell<Raft>,
+    pub(crate) roster: Roster,
+    /// The servers that have asked this one to add them, and are not voters yet. They may ask again.
+    pub(crate) applicants: RefCell<BTreeMap<Server, KeyId>>,
     inquiries: RefCell<BTreeMap<Server, Probe>>,
 }
 
 impl Admission {
-    pub(crate) fn new(disks: Rc<Disks>, book: Rc<AddressBook>, tls: Option<Tls>) -> Rc<Admission> {
-        Rc::new(Admission { disks, book, tls, raft: OnceCell::new(), inquiries: RefCell::default() })
+    pub(crate) fn new(
+        disks: Rc<Disks>,
+        book: Rc<AddressBook>,
+        tls: Option<Tls>,
+        roster: Roster,
+    ) -> Rc<Admission> {
+        Rc::new(Admission {
+            disks,
+            book,
+            tls,
+            raft: OnceCell::new(),
+            roster,
+            applicants: RefCell::default(),
+            inquiries: RefCell::default(),
+        })
     }
 
     /// Checks another server within the given time. `address` is the address that this server dialled, or `None` for an
@@ -126,8 +145,9 @@ impl Admission {
         hello: &Hello,
         address: &str,
     ) -> io::Result<Box<dyn Stream>> {
-        let (stream, reply) =
-            handshake::call(socket, hello, &self.encoded_history(), self.tls.as_ref()).await?;
+        let (stream, reply, certificate) =
+            handshake::call_with_certificate(socket, hello, &self.encoded_history(), self.tls.as_ref())
+                .await?;
         let denied = |Refusal { why, consequence }| {
             // Temporary refusals are not reported to operators.
             let passes = consequence == RefusalAction::AskAgain;
@@ -140,7 +160,11 @@ impl Admission {
         })?;
         let past = decode(&reply.extension).ok();
         let admitted = self.admit(welcome.server, &welcome.card, past.as_ref(), Some(address)).await;
-        admitted.map(|()| stream).map_err(denied)
+        admitted.map_err(denied)?;
+        let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
+        self.roster.set_key(welcome.server, &certificate.key());
+        let mut trust = Trust::new(tls, Some(certificate));
+        Ok(Revocable::wrap(stream, Duration::ZERO, move || trust.holds()))
     }
 
     /// Refuses a restarted server if the previously accepted incarnation is still running at its last address. The

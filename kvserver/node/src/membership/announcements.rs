@@ -6,16 +6,10 @@
 //! Decision: an announced server is not in Raft's configuration until it runs. Rejected: adding it at once, as etcd does,
 //! because a typo in its address would then cost a small cluster its quorum.
 
-use crate::replication::{Machine, Replica, StoreMachine};
-use kv_cluster::protocol::{NodeError, NodeRpc};
-use kv_store::{Bytes, Command, Done};
-use labrpc::context;
+use crate::membership::metadata::Metadata;
 use raft::core::Server;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The name of the metadata value.
-pub(crate) const METADATA_NAME: &str = "members";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Announcements {
@@ -58,38 +52,11 @@ pub(crate) fn address_of(url: &str) -> Option<&str> {
     (!host.is_empty() && host.chars().all(is_host) && port.parse::<u16>().is_ok()).then_some(address)
 }
 
+impl Metadata for Announcements {
+    const NAME: &str = "members";
+}
+
 impl Announcements {
-    fn stored<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>) -> Option<Bytes> {
-        replica.with_log(|log| log.machine.as_mut().store.metadata(METADATA_NAME).cloned())
-    }
-
-    /// Returns the announcements that this server has applied.
-    pub(crate) fn read<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>) -> Announcements {
-        Self::stored(replica).and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
-    }
-
-    /// Changes the announcements atomically. `change` is called again if another server was faster.
-    pub(crate) async fn update<M: Machine + AsMut<StoreMachine>, T, E: From<NodeError>>(
-        node: &(impl NodeRpc + Clone),
-        replica: &Replica<M>,
-        change: impl Fn(&mut Announcements) -> Result<T, E>,
-    ) -> Result<T, E> {
-        loop {
-            let (from, mut all) = (Self::stored(replica), Self::read(replica));
-            let result = change(&mut all)?;
-            let json = serde_json::to_vec(&all).expect("the keys of the maps are text");
-            let to = (all != Announcements::default()).then(|| json.into());
-            if from == to {
-                return Ok(result);
-            }
-            let command = Command::SetMetadata { name: METADATA_NAME.to_owned(), from, to };
-            let answer = node.clone().execute(context(), command).await?;
-            if answer.is_ok_and(|answer| matches!(answer.done, Done::Txn(true, _))) {
-                return Ok(result);
-            }
-        }
-    }
-
     /// Returns the ID for a new server. `known` are the current and former members.
     pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, String> {
         let invited = self.invitations.values().filter_map(|invitation| Some(invitation.used.as_ref()?.0));

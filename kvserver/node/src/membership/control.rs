@@ -10,6 +10,7 @@ use crate::membership::disk_history::{DiskHistory, DiskIdentity, Refusal};
 use kv_cluster::describe_rpc_error;
 use kv_cluster::handshake::ServerIdentity;
 use kv_cluster::protocol::NodeStatus;
+use kv_store::auth::Secret;
 use labrpc::tcp::Unreachable;
 use labrpc::{End, context};
 use raft::core::{Index, Server};
@@ -99,4 +100,8 @@ pub(crate) trait ControlRpc {
     async fn may_return(server: Server, identity: ServerIdentity, past: DiskHistory) -> Result<(), Refusal>;
     /// Reports that a server's log is committed, and durable on that server, up to this entry.
     async fn confirmed(server: Server, identity: DiskIdentity, index: Index);
+    /// Returns the reason, if any, why this server cannot take part in replacing the CA.
+    async fn cannot_rotate() -> Option<String>;
+    /// Returns the key of the CA, if this server has it and raftlab generated it.
+    async fn authority_key() -> Option<Secret<String>>;
 }

@@ -4,14 +4,18 @@ use crate::lifecycle::migration::migration_obstacle;
 use crate::lifecycle::returning::RESPONSE_TIMEOUT;
 use crate::lifecycle::service_choice::Service;
 use crate::membership::address_book::Stage;
-use crate::membership::control::{ClusterView, ControlRpc};
+use crate::membership::control::{ClusterView, ControlRpc, ControlRpcRequest, ControlRpcResponse};
 use crate::membership::disk_history::{DiskHistory, DiskIdentity, Refusal};
 use crate::requests::node_service::{Components, NodeService};
 use kv_cluster::handshake::ServerIdentity;
+use kv_store::auth::Secret;
 use raft::core::{Index, Server};
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::time::Duration;
+use tarpc::ServerError;
 use tarpc::context::Context;
+use tarpc::server::Serve;
 
 impl ControlRpc for NodeService {
     async fn view(self, _: Context) -> ClusterView {
@@ -51,5 +55,34 @@ impl ControlRpc for NodeService {
 
     async fn cannot_migrate(self, _: Context) -> Option<String> {
         migration_obstacle(&self.0.settings)
+    }
+
+    async fn cannot_rotate(self, _: Context) -> Option<String> {
+        self.rotation_obstacle()
+    }
+
+    async fn authority_key(self, _: Context) -> Option<Secret<String>> {
+        self.authority()?.shareable_key()
+    }
+}
+
+/// The calls that a server may make before it has been added.
+#[derive(Clone)]
+pub(crate) struct ApplicantService(pub(crate) NodeService);
+
+impl Serve for ApplicantService {
+    type Req = ControlRpcRequest;
+    type Resp = ControlRpcResponse;
+
+    async fn serve(self, context: Context, request: Self::Req) -> Result<Self::Resp, ServerError> {
+        match request {
+            ControlRpcRequest::View {} | ControlRpcRequest::Service {} => {
+                ControlRpc::serve(self.0).serve(context, request).await
+            }
+            _ => Err(ServerError::new(
+                ErrorKind::PermissionDenied,
+                "only members may make this call".to_owned(),
+            )),
+        }
     }
 }

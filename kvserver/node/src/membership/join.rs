@@ -118,7 +118,7 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
                 "catching up on the cluster's data; this server will then be promoted to voter".to_owned()
             }
             Ok(Err(NodeError::Auth(_))) => format!(
-                "waiting for an administrator, because the cluster requires authentication. Run `kv --user root cluster \
+                "waiting for an administrator, because this server may not add itself. Run `kv --user root cluster \
                  join {} {}`",
                 settings.me,
                 address.map_or("ADDRESS", String::as_str)

@@ -2,11 +2,13 @@
 //!
 //! Invariants
 //! - A change starts only if the healthy, reachable servers form a majority both before and after it.
+//! - A server is not added at the address of a member, unless it replaces that member.
 //! - The other servers know a new server's address before it becomes a member.
 
 use crate::membership::address_book::Stage;
 use crate::membership::announcements::Announcements;
 use crate::membership::changes::Change;
+use crate::membership::metadata::Metadata;
 use crate::network::acceptor::DIFFERENT_SERVICE_HINT;
 use crate::network::peer_rpc::{gossip, merge_gossip};
 use crate::requests::node_service::{Components, NodeService};
@@ -69,6 +71,16 @@ impl NodeService {
         }
         let stays_learner = announced.is_learner(server) && address.is_some() && !members.is_voter(server);
         if !members.all().contains(&server) {
+            let at = address.clone().or_else(|| self.0.book.entry(server).map(|known| known.address));
+            let staying = members.all().into_iter().filter(|member| Some(*member) != instead_of);
+            if let Some(at) = at
+                && let Some(old) = self.0.book.server_at(&at, staying).await
+            {
+                return Err(NodeError::Invalid(format!(
+                    "cannot add {server}: {at} is the address of the member {old}. If that machine was reinstalled, \
+                     restart {server} with `--cluster-replace {old}`, or run `kv cluster leave {old}`"
+                )));
+            }
             self.introduce(server, address).await?;
         }
         let mut wanted = self.members_without(&members, instead_of);
@@ -187,7 +199,7 @@ impl NodeService {
             )));
         }
         book.adopt_address(server, at);
-        merge_gossip(book, told);
+        merge_gossip(&self.0.admission, told);
         self.gossip_to_all().await;
         Ok(())
     }
@@ -213,8 +225,11 @@ impl NodeService {
         let (book, raft, host) = (&self.0.book, &self.0.server, &*self.0.host);
         let Ok(peer) = self.peer(server) else { return };
         let asked = peer.own.gossip(context(), gossip(book, raft.raft()));
-        if let Some(Ok(told)) = until(host, host.now() + RESPONSE_TIMEOUT, asked).await {
-            merge_gossip(book, told);
+        // A former member is told the news, but not believed.
+        if let Some(Ok(told)) = until(host, host.now() + RESPONSE_TIMEOUT, asked).await
+            && self.0.admission.is_peer(server)
+        {
+            merge_gossip(&self.0.admission, told);
         }
     }
 
@@ -260,7 +275,15 @@ impl NodeService {
                     let changed = service.0.server.raft().change(wanted.clone()).await;
                     match &changed {
                         Ok(()) => {
-                            tracing::info!("cluster members are now {}", format_servers(&voters))
+                            tracing::info!("cluster members are now {}", format_servers(&voters));
+                            if !members.voters().is_subset(&voters)
+                                && service.0.settings.authority_key.is_some()
+                            {
+                                tracing::warn!(
+                                    "a removed server may still have the CA's key. Unless its disk has been \
+                                     erased, run `kv cluster rotate-ca`"
+                                );
+                            }
                         }
                         Err(why) => {
                             tracing::warn!(

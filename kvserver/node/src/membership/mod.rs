@@ -13,4 +13,7 @@ pub(crate) mod disks;
 pub(crate) mod durability_reports;
 pub(crate) mod join;
 pub(crate) mod members;
+pub(crate) mod metadata;
+pub(crate) mod rights;
+pub(crate) mod roster;
 pub(crate) mod stops;

@@ -5,17 +5,20 @@
 //! - A client that does not start with a handshake gets no response.
 //! - A caller that expects a different cluster or server is refused with an explanation.
 //! - With TLS, a caller without a certificate learns nothing unless its password, token or join token is valid.
+//! - With TLS, no request from another server is read once it has been removed.
 
 use crate::membership::address_book::{AddressBook, Stage};
 use crate::membership::admission::Admission;
 use crate::membership::disk_history::{Refusal, RefusalAction};
 use crate::membership::disks::Disks;
+use crate::membership::rights::{Standing, outsider_message};
 use crate::network::counted::Counted;
+use crate::network::revocable::Revocable;
 use kv_cluster::auth::{Channel, Client};
 use kv_cluster::handshake::{self, ClientExtension, Hello, Purpose, Reply, Welcome};
 use kv_cluster::join::{Enrollment, EnrollmentRequest};
 use kv_cluster::protocol::NodeError;
-use kv_cluster::tls::{AcceptOptions, PeerCertificate};
+use kv_cluster::tls::{AcceptOptions, PeerCertificate, Trust, log_refused_certificate};
 use kv_cluster::{Reservation, Tls, server_name};
 use kv_http::metrics::Metrics;
 use labrpc::schema::{Node, Stamp};
@@ -36,6 +39,8 @@ use tokio::net::TcpStream;
 const GOSSIP_TIMEOUT: Duration = Duration::from_millis(700);
 /// The timeout for a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a removed server still gets responses. One of them may confirm its removal.
+const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 /// The maximum message size. Commands and snapshot chunks are far smaller.
 const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
@@ -73,6 +78,8 @@ pub(crate) struct Services {
     pub(crate) clients: Box<dyn ClientServices>,
     pub(crate) peer: ConnectionHandler,
     pub(crate) control: ConnectionHandler,
+    /// Replaces `control` for servers that have not been added yet.
+    pub(crate) applicant: ConnectionHandler,
     /// Set only if this server runs the store.
     pub(crate) replica: Option<ConnectionHandler>,
     pub(crate) store: Option<ConnectionHandler>,
@@ -98,6 +105,8 @@ pub(crate) trait ClientServices {
 struct Admitted {
     stream: Box<dyn Stream>,
     hello: Hello,
+    certificate: Option<PeerCertificate>,
+    standing: Standing,
     /// The handler, unless the caller is a server.
     for_client: Option<ConnectionHandler>,
 }
@@ -195,7 +204,7 @@ impl Acceptor {
         caller.is_some_and(|server| match self.book.stage() {
             Stage::New => true,
             Stage::Checking | Stage::Returning if is_raft(hello) => true,
-            _ => !self.book.knows(server),
+            _ => !self.book.knows(server) || !self.admission.is_peer(server),
         })
     }
 
@@ -214,10 +223,26 @@ impl Acceptor {
     pub(crate) async fn serve(&self, socket: TcpStream) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket)).await;
         let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some(Admitted { mut stream, hello, for_client }) = admitted else { return Ok(()) };
+        let Some(Admitted { mut stream, hello, certificate, standing, for_client }) = admitted else {
+            return Ok(());
+        };
+        if standing == Standing::Applicant {
+            // The server connects again once it is a member.
+            let served =
+                tokio::time::timeout(HANDSHAKE_TIMEOUT, (self.services.applicant)(stream, hello.from));
+            return served.await.unwrap_or(Ok(()));
+        }
         if let Some(server) = hello.from.server() {
             stream = Box::new(Counted(stream, self.metrics.etcd.peer(server)));
+            if self.tls.is_some() {
+                let admission = self.admission.clone();
+                stream = Revocable::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
+            }
         }
+        let distrusted = async {
+            Trust::new(self.tls.as_ref()?, certificate).ended().await;
+            Some(())
+        };
         let handler = match hello.purpose {
             Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
             Purpose::Kv => for_client.as_ref().unwrap_or(&self.services.kv),
@@ -241,6 +266,8 @@ impl Acceptor {
             // The server was removed from the cluster. Closing the connection makes its clients switch to another
             // server, instead of waiting for a leader.
             Ok(_) = removed.wait_for(|removed| *removed && hello.purpose == Purpose::Kv) => Ok(()),
+            // Another server is still running, and connects again with its new certificate.
+            Some(()) = distrusted => return Ok(()),
         };
         if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) = (hello.purpose, hello.from) {
             (self.on_disconnect)(server);
@@ -256,7 +283,8 @@ impl Acceptor {
             Some(tls) => {
                 let (stream, certificate) = tls
                     .accept_with(socket, AcceptOptions { http2: false, optional_certificate: true })
-                    .await?;
+                    .await
+                    .inspect_err(|error| log_refused_certificate(address, error))?;
                 (Box::new(stream), certificate)
             }
             None => (Box::new(socket), None),
@@ -277,7 +305,7 @@ impl Acceptor {
                 .await
                 .map(|()| None);
         }
-        if let Err(why) = self.require_proof(&client).await {
+        if let Err(why) = self.require_proof(&client, &hello).await {
             return handshake::refuse(&mut *stream, &why).await.map(|()| None);
         }
         let end = Instant::now() + GOSSIP_TIMEOUT;
@@ -285,10 +313,18 @@ impl Acceptor {
             self.book.recheck.notify_one();
             tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
         }
+        let mut standing = Standing::Member;
         let refusal = match (&certificate, hello.from) {
             (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
                 Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
             }
+            (Some(certificate), Node::Server(server)) => match self.refusal_reason(&hello) {
+                None => {
+                    standing = self.admission.standing(server, certificate).await;
+                    (!self.may_connect(server, &hello, standing)).then(|| outsider_message(server))
+                }
+                refusal => refusal,
+            },
             _ => self.refusal_reason(&hello),
         };
         let checked = match refusal {
@@ -313,14 +349,30 @@ impl Acceptor {
         {
             let reply = Reply { answer: Ok(self.welcome()), extension: reservation.to_extension() };
             handshake::reply(&mut *stream, reply).await?;
-            return Ok(Some(Admitted { stream, hello, for_client: Some(handler) }));
+            return Ok(Some(Admitted { stream, hello, certificate, standing, for_client: Some(handler) }));
+        }
+        if let (Some(certificate), Node::Server(server)) = (&certificate, hello.from)
+            && hello.purpose != Purpose::Control
+        {
+            self.admission.roster.set_key(server, &certificate.key());
         }
         let (answer, extension) = (Ok(self.welcome()), self.admission.encoded_history());
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;
         hello.from.server().and_then(|server| self.refused.borrow_mut().remove(&server));
         let for_client = hello.from.server().is_none();
         let for_client = for_client.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
-        Ok(Some(Admitted { stream, hello, for_client }))
+        Ok(Some(Admitted { stream, hello, certificate, standing, for_client }))
+    }
+
+    fn may_connect(&self, server: Server, hello: &Hello, standing: Standing) -> bool {
+        let is_control = hello.purpose == Purpose::Control;
+        match standing {
+            Standing::Member => true,
+            // The disk is checked next.
+            Standing::Moved => !is_control && self.disks.get(server).is_some(),
+            Standing::Applicant => is_control,
+            Standing::Outsider => false,
+        }
     }
 
     fn welcome(&self) -> Welcome {
@@ -328,12 +380,18 @@ impl Acceptor {
     }
 
     /// Checks that a caller has a certificate or valid credentials, if the cluster uses TLS.
-    async fn require_proof(&self, client: &Client) -> Result<(), String> {
+    async fn require_proof(&self, client: &Client, hello: &Hello) -> Result<(), String> {
         match (&client.channel, &client.credentials) {
             (Channel::NoCertificate, None) => {
                 Err("this server requires a client certificate, or a login".to_owned())
             }
-            (Channel::NoCertificate, Some(_)) => {
+            // Other servers are judged later.
+            (Channel::ServerCertificate(certificate), None) if hello.from.server().is_none() => {
+                let is_known =
+                    self.admission.is_member(certificate).await || self.admission.is_applicant(certificate);
+                if is_known { Ok(()) } else { Err(outsider_message(certificate.server_names())) }
+            }
+            (Channel::NoCertificate | Channel::ServerCertificate(_), Some(_)) => {
                 self.services.clients.log_in(client.clone()).await.map_err(|why| why.to_string())
             }
             _ => Ok(()),

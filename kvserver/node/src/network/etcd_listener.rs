@@ -11,7 +11,7 @@ use crate::requests::store_server::StoreServer;
 use futures::future::join_all;
 use kv_cluster::auth::{Channel, Client, Credentials};
 use kv_cluster::protocol::NodeError;
-use kv_cluster::tls::{AcceptOptions, PeerCertificate};
+use kv_cluster::tls::{AcceptOptions, PeerCertificate, Trust, log_refused_certificate};
 use kv_http::metrics::Metrics;
 use kv_store::Requirement;
 use kv_store::auth::Caller;
@@ -42,7 +42,11 @@ impl Node for Session {
     }
 
     fn lacks_certificate(&self) -> bool {
-        self.0.client.channel == Channel::NoCertificate
+        self.0.client.channel.is_unproven()
+    }
+
+    fn watch_identity(&self) -> impl Fn() -> bool {
+        Session::watch_identity(self)
     }
 
     async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
@@ -110,11 +114,14 @@ pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<(
             };
             let options = AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
             let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await;
-            let (stream, certificate) =
-                accepted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-            server
-                .serve(session(PeerCertificate::channel(certificate.as_ref())), Counted(stream, traffic))
-                .await
+            let (stream, certificate) = accepted
+                .map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))?
+                .inspect_err(|error| log_refused_certificate(address, error))?;
+            let session = session(PeerCertificate::channel(certificate.as_ref()));
+            tokio::select! {
+                ended = server.serve(session, Counted(stream, traffic)) => ended,
+                () = Trust::new(&tls, certificate).ended() => Ok(()),
+            }
         })
     });
     Ok((service, sockets))

@@ -8,3 +8,4 @@ pub(crate) mod listeners;
 pub(crate) mod peer_rpc;
 pub(crate) mod peers;
 pub(crate) mod resolve;
+pub(crate) mod revocable;

@@ -4,6 +4,7 @@
 //! delay other messages.
 
 use crate::membership::address_book::{AddressBook, Gossip};
+use crate::membership::admission::Admission;
 use raft::Raft;
 use raft_wal::{Descriptor, Snapshots};
 use std::rc::Rc;
@@ -30,7 +31,7 @@ pub(crate) struct PeerService {
     pub(crate) snapshots: Snapshots,
     /// Set to request a snapshot immediately.
     pub(crate) snapshot_requested: watch::Sender<bool>,
-    pub(crate) book: Rc<AddressBook>,
+    pub(crate) admission: Rc<Admission>,
     pub(crate) raft: Raft,
 }
 
@@ -49,10 +50,11 @@ impl PeerRpc for PeerService {
     }
 
     async fn gossip(self, _: Context, told: Gossip) -> Gossip {
-        self.book.contacted.set(true);
-        merge_gossip(&self.book, told);
-        self.book.update_removed(&self.raft);
-        gossip(&self.book, &self.raft)
+        let book = &self.admission.book;
+        book.contacted.set(true);
+        merge_gossip(&self.admission, told);
+        book.update_removed(&self.raft);
+        gossip(book, &self.raft)
     }
 }
 
@@ -62,8 +64,11 @@ pub(crate) fn gossip(book: &AddressBook, raft: &Raft) -> Gossip {
 }
 
 /// Merges what another server knows.
-pub(crate) fn merge_gossip(book: &AddressBook, told: Gossip) {
-    if let Err(why) = book.merge_gossip(told) {
+pub(crate) fn merge_gossip(admission: &Admission, told: Gossip) {
+    if admission.tls.is_some() {
+        admission.roster.report(told.index, told.members.clone());
+    }
+    if let Err(why) = admission.book.merge_gossip(told) {
         tracing::warn!("cannot store the servers' addresses: {why}");
     }
 }

@@ -3,13 +3,32 @@
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::thread;
+use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 /// Returns the addresses of a host name.
 pub(crate) async fn resolve(place: String) -> io::Result<Vec<SocketAddr>> {
     match place.parse() {
         Ok(address) => Ok(vec![address]),
         Err(_) => run_blocking(move || place.to_socket_addrs().map(Iterator::collect)).await,
+    }
+}
+
+/// Whether two addresses lead to the same socket, however they are spelled. A name that does not resolve in time equals
+/// only itself.
+pub(crate) async fn is_same_address(one: &str, other: &str) -> bool {
+    const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+    let lookup = async |address: &str| {
+        timeout(LOOKUP_TIMEOUT, resolve(address.to_owned()))
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default()
+    };
+    one.eq_ignore_ascii_case(other) || {
+        let (ones, others) = tokio::join!(lookup(one), lookup(other));
+        ones.iter().any(|socket| others.contains(socket))
     }
 }
 

@@ -34,6 +34,11 @@ impl NodeService {
             check("disk", self.disk_problem()),
         ];
         checks.extend(self.check_certificate());
+        if self.is_rotating() && self.0.server.raft().state().role == Role::Leader {
+            let problem = "the CA is being replaced, and the old one is still trusted. Give all clients new \
+                certificates, then run `kv cluster rotate-ca --finish`";
+            checks.push(Check { harmless: true, ..check("authority", Some(problem.to_owned())) });
+        }
         checks
     }
 

@@ -24,6 +24,7 @@ use kv_cluster::protocol::{
     BackupPart, Check, Consistency, Disk, Events, Lease, Member, NodeError, NodeRpc, NodeStatus,
     OperationResult, Page, Pairs, ReadInfo, ReadValue, StoreResult,
 };
+use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::Caller;
 use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Revision};
 use kvclient::protocol::{KvCall, Refusal, Response};
@@ -106,6 +107,8 @@ impl NodeService {
                 self.0.disk_copy.clear();
             }
             self.0.backups.remove_abandoned();
+            let members = self.0.server.raft().members();
+            self.0.admission.applicants.borrow_mut().retain(|server, _| !members.is_voter(*server));
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
@@ -377,6 +380,10 @@ impl NodeRpc for NodeService {
 
     async fn join_token(self, _: Context, seconds: u64) -> Result<JoinToken, NodeError> {
         self.create_join_token(seconds).await
+    }
+
+    async fn rotation(self, _: Context, request: RotationRequest) -> Result<RotationStatus, NodeError> {
+        self.rotate(request).await
     }
 
     async fn operate_reserved(self, _: Context, _: KvCall) -> Response {

@@ -42,6 +42,17 @@ impl NodeService {
         result
     }
 
+    /// Returns the revision at which a watch starts.
+    pub(crate) async fn watch_start(&self, from: Option<Revision>) -> Result<Revision, NodeError> {
+        if let Some(from) = from {
+            return Ok(from);
+        }
+        // Wait for the latest write in the cluster, not just those that this server knows about.
+        let replica = &self.store()?.replica;
+        replica.catch_up(self.0.host.now() + CONFIRMATION_TIMEOUT).await.map_err(|_| NodeError::NoLeader)?;
+        Ok(replica.with_machine(|machine| machine.store.store.revision()) + 1)
+    }
+
     pub(crate) async fn events_as(
         &self,
         caller: Caller,
@@ -51,15 +62,7 @@ impl NodeService {
     ) -> StoreResult<Events> {
         let Components { host, .. } = &*self.0;
         let store = self.store()?;
-        let from = match from {
-            Some(from) => from,
-            None => {
-                // Wait for the latest write in the cluster, not just those that this server knows about.
-                let caught_up = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                caught_up.map_err(|_| NodeError::NoLeader)?;
-                store.replica.with_machine(|machine| machine.store.store.revision()) + 1
-            }
-        };
+        let from = self.watch_start(from).await?;
         let mut watcher = Watcher::new(keys, from).for_caller(caller);
         let end = host.now() + Duration::from_millis(within_ms).min(MAX_WATCH_TIME);
         let events = until(&**host, end, watcher.events(&store.replica)).await.unwrap_or(Ok(Vec::new()));

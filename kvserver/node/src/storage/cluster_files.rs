@@ -119,7 +119,7 @@ pub(crate) fn write_cluster(
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(folder: &Path) -> io::Result<()> {
-    for name in ["places", "disks", "origin", OUTDATED_FILE] {
+    for name in ["places", "disks", "origin", "roster", OUTDATED_FILE] {
         match fs::remove_file(folder.join(name)) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}

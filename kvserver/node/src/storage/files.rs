@@ -24,12 +24,25 @@ pub(crate) fn write_with(
     fill: impl FnOnce(&mut File, &Path) -> io::Result<()>,
 ) -> io::Result<()> {
     let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
+    let mut file = labrpc::private::create(&new)?;
     fill(&mut file, &new)?;
     file.sync_all()?;
     fs::rename(&new, path)?;
     let folder = path.parent().unwrap_or(Path::new("."));
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
+}
+
+/// Warns if other accounts can look into the data directory. Earlier versions created its files for everybody.
+pub(crate) fn warn_if_shared(folder: &Path) {
+    #[cfg(unix)]
+    if folder.metadata().is_ok_and(|found| std::os::unix::fs::MetadataExt::mode(&found) & 0o055 != 0) {
+        tracing::warn!(
+            "other accounts can open the data directory, which holds all values and password hashes. Run `chmod 700 {}`",
+            folder.display()
+        );
+    }
+    #[cfg(not(unix))]
+    let _ = folder;
 }
 
 pub(crate) fn bad_line(file: &Path, line: &str) -> io::Error {

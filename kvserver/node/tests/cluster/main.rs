@@ -8,6 +8,7 @@ mod lost;
 mod members;
 mod migration;
 mod restored;
+mod rights;
 mod services;
 mod three;
 mod traces;

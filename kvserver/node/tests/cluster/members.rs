@@ -12,13 +12,13 @@ use std::fs;
 use std::time::Duration;
 use testkit::wait_until;
 
-fn free_address() -> String {
+pub(crate) fn free_address() -> String {
     free_addresses(1).expect("a port is free")[0].to_string()
 }
 
 impl Three {
     /// Starts a server that asks the others to add it.
-    fn add(&mut self, server: u8, change: impl FnOnce(&mut Settings)) {
+    pub(crate) fn add(&mut self, server: u8, change: impl FnOnce(&mut Settings)) {
         let mut settings = self.settings(server);
         settings.join = self.members.values().cloned().collect();
         self.members.insert(Server(server), free_address());
@@ -44,7 +44,7 @@ impl Three {
     }
 
     /// Waits until exactly these servers are voting members.
-    fn wait_for_members(&self, servers: &[u8]) -> NodeStatus {
+    pub(crate) fn wait_for_members(&self, servers: &[u8]) -> NodeStatus {
         self.wait_for_status(|status| {
             let members = status.members.iter().map(|member| member.server.0);
             !status.changing && members.eq(servers.iter().copied())

@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_cluster::auth::{AuthRequest, Credentials};
 use kv_cluster::protocol::{Consistency::Strong, Lease};
+use kv_cluster::tls::rotation::RotationRequest;
 use kv_cluster::{Cluster, Options};
 use kv_store::auth::Secret;
 use kv_store::{Command, Delete, Keys, Operation, Read as ReadKeys};
@@ -86,13 +87,16 @@ const NATIVE: &[(Needs, &str)] = &[
     (Key, "operate"), (Key, "read"), (Key, "list"), (Key, "pairs"), (Key, "pairs_at"), (Key, "find"), (Key, "execute"), (Key, "events"),
     (Key, "renew"), (Key, "leases"), (Login, "remaining"), (Key, "client get"), (Key, "client cas"), (Root, "auth"), (Root, "backup"),
     (Root, "snapshot"), (Root, "transfer"), (Root, "join"), (Root, "leave"), (Root, "may_stop"), (Root, "bootstrap"),
-    (Root, "finalize_upgrade"), (Root, "join_token"), (Key, "operate_reserved"),
+    (Root, "finalize_upgrade"), (Root, "join_token"), (Root, "rotation"), (Key, "operate_reserved"),
 ];
 
 /// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
 fn send(address: SocketAddr, user: &str, request: &str, body: &str) -> String {
     let login = format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{user}-secret")));
-    let login = if user.is_empty() { "" } else { &login };
+    send_with(address, if user.is_empty() { "" } else { &login }, request, body)
+}
+
+fn send_with(address: SocketAddr, login: &str, request: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("the server is listening");
     stream.set_read_timeout(Some(crate::TIMEOUT)).expect("the timeout is valid");
     write!(stream, "{request} HTTP/1.0\r\n{login}Content-Length: {}\r\n\r\n{body}", body.len())
@@ -154,6 +158,7 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
         "bootstrap" => node.bootstrap(c, Vec::new()),
         "finalize_upgrade" => node.finalize_upgrade(c),
         "join_token" => node.join_token(c, 1),
+        "rotation" => node.rotation(c, RotationRequest::Finish),
     }
 }
 
@@ -322,14 +327,49 @@ fn an_open_watch_ends_with_its_permission_or_its_password() {
     }
 }
 
+fn log_in(server: &Guarded, user: &str, password: &str) -> String {
+    send(
+        server.etcd,
+        "",
+        "POST /v3/auth/authenticate",
+        &format!(r#"{{"name":"{user}","password":"{password}"}}"#),
+    )
+}
+
+#[test]
+fn every_call_reports_an_invalid_token_as_etcd_does() {
+    let server = Guarded::start();
+    for (_, path, body) in ETCD.iter().filter(|(needs, ..)| *needs != Nothing) {
+        let response =
+            send_with(server.etcd, "Authorization: stale\r\n", &format!("POST /v3/{path}"), &fill(body, "a"));
+        let has_code = ["code\":16", "code = Unauthenticated"].iter().any(|code| response.contains(code));
+        assert!(has_code && response.contains("etcdserver: invalid auth token"), "{path}: {response}");
+    }
+}
+
+#[test]
+fn retries_of_old_passwords_do_not_lock_out_the_right_one() {
+    let server = Guarded::start();
+    let passwords = ["last month's", "last year's"];
+    passwords.iter().for_each(|password| drop(log_in(&server, "ann", password)));
+    std::thread::scope(|scope| {
+        // If these were guesses, they would take 40 s, and all but the first few would be turned away.
+        for password in passwords.into_iter().cycle().take(20) {
+            scope.spawn(|| assert!(log_in(&server, "ann", password).contains("authentication failed")));
+        }
+        assert!(log_in(&server, "ann", "ann-secret").contains("token"));
+    });
+}
+
 #[test]
 fn guessing_is_slowed_down_for_one_user_only() {
     let server = Guarded::start();
     let began = std::time::Instant::now();
-    for _ in 0..6 {
-        let response =
-            send(server.etcd, "", "POST /v3/auth/authenticate", r#"{"name":"ann","password":"guess"}"#);
+    for guess in 0..6 {
+        let response = log_in(&server, "ann", &format!("guess {guess}"));
         assert!(response.contains("authentication failed"), "{response}");
+        // A colleague's logins from the same address do not help the guesser.
+        assert!(log_in(&server, "ann", "ann-secret").contains("token"));
     }
     assert!(began.elapsed() >= Duration::from_millis(1_750));
     for user in ["eve", "ann"] {

@@ -201,3 +201,39 @@ fn no_server_outlives_the_terminal() {
         ports.iter().all(|port| http(*port, "GET", "/livez", "").is_none()).then_some(())
     });
 }
+
+#[test]
+fn a_planned_stop_answers_every_http_write_that_takes_effect() {
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let start = || {
+        let mut command =
+            kvserver(&["run", "--cluster-nodes", "s1=127.0.0.1:0", "--api-listen", "127.0.0.1:0"]);
+        let server = Program::start(command.current_dir(&folder));
+        let at = port(&server.wait_for_line("s1 is listening on"));
+        wait_for("a leader", || http(at, "GET", "/readyz", "").filter(|(status, _)| *status == 200));
+        (server, at)
+    };
+    let ((mut server, at), acknowledged) = (start(), AtomicUsize::new(0));
+    thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| {
+                while let Some((200, _)) = http(at, "POST", "/kv/count", r#"{"append":"x"}"#) {
+                    acknowledged.fetch_add(1, Relaxed);
+                }
+            });
+        }
+        wait_for("some writes", || (acknowledged.load(Relaxed) > 100).then_some(()));
+        server.signal(Signal::SIGTERM);
+    });
+    assert_eq!(server.wait_for_exit().code(), Some(0));
+    // An existing directory that others can read still opens.
+    let shared = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+    fs::set_permissions(folder.path().join("kv-data/s1"), shared).expect("the directory exists");
+    let (server, at) = start();
+    server.wait_for_line("Run `chmod 700 ");
+    assert_eq!(
+        http(at, "GET", "/kv/count?raw", "").map(|(_, value)| value.len()),
+        Some(acknowledged.into_inner())
+    );
+}

@@ -4,13 +4,18 @@ use crate::cluster::Program;
 use crate::{kvserver, output, wait_for};
 use kv_cluster::auth::{AuthRequest, Credentials};
 use kv_cluster::protocol::NodeError;
+use kv_cluster::tls::rotation::{RotationRequest, Step};
 use kv_cluster::{Cluster, Files, NodeClient, Options, Tls};
 use kv_store::auth::{AuthChange, Secret};
+use kvclient::Patience;
 use labrpc::context;
 use labrpc::process::free_addresses;
+use nix::sys::signal::Signal;
 use raftlab_types::Server;
+use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tarpc::client::RpcError;
 use tempfile::TempDir;
 
@@ -41,9 +46,22 @@ impl Machine {
         program
     }
 
+    fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join("kv-data/tls").join(name)
+    }
+
+    /// Copies root's files to where the server does not replace them.
+    fn copy_root_files(&self) -> Files {
+        let [authority, certificate, key] = ["ca.pem", "root.pem", "root-key.pem"].map(|name| {
+            fs::copy(self.file(name), self.folder.path().join(name)).expect("the file exists");
+            self.folder.path().join(name)
+        });
+        Files { authority, certificate, key }
+    }
+
     /// Connects as root with the certificate, or without a certificate.
     fn connect(&self, has_certificate: bool, credentials: Option<Credentials>) -> Cluster {
-        let file = |name| self.folder.path().join("kv-data/tls").join(name);
+        let file = |name| self.file(name);
         let [certificate, key] = ["root.pem", "root-key.pem"]
             .map(|name| if has_certificate { file(name) } else { PathBuf::new() });
         let tls =
@@ -133,5 +151,78 @@ fn contradictory_settings_are_refused_before_anything_is_stored() {
         let (code, _, error) = output(&mut machine.command(options));
         assert!(code == Some(2) && error.contains(why), "{error}");
         assert_eq!(machine.folder.path().read_dir().expect("the directory exists").count(), 0);
+    }
+}
+
+#[test]
+fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
+    let machines = [(); 3].map(|()| Machine::new());
+    let [first, second, third] = &machines;
+    let founder = first.start(&["--security-auto"]);
+    let mut others = [second, third].map(|machine| {
+        let program = machine.start(&[&first.join_option(), &first.token(60)]);
+        program.wait_for_line("joined the cluster as a voter");
+        program
+    });
+    let (early_token, old_files) = (first.token(600), first.copy_root_files());
+    let reach = |request, step| {
+        wait_for("the rotation", || {
+            let status = third.ask(async |node| node.rotation(context(), request).await);
+            status.steps.iter().all(|(server, at)| *at >= step || status.down.contains(server)).then_some(())
+        });
+    };
+    let is_done = AtomicBool::new(false);
+    let write = async {
+        let mut client =
+            third.connect(true, None).client(Patience::default()).await.expect("the servers respond");
+        let mut count = 0;
+        while !is_done.load(Ordering::Relaxed) {
+            client.append("count", "x").await.expect("the write succeeds");
+            count += 1;
+        }
+        assert_eq!(client.get("count").await.expect("the read succeeds").len(), count);
+    };
+    let _restarted = std::thread::scope(|scope| {
+        let rotation = scope.spawn(|| {
+            let _stop_writing = SetOnDrop(&is_done);
+            // The leader dies with the only copy of the new key, or just after it has handed it on.
+            first.ask(async |node| node.rotation(context(), RotationRequest::Start).await);
+            founder.signal(Signal::SIGKILL);
+            reach(RotationRequest::Start, Step::TrustsBoth);
+            let restarted = first.start(&[]);
+            reach(RotationRequest::Start, Step::TrustsBoth);
+            third.ask(async |node| node.rotation(context(), RotationRequest::Finish).await);
+            others[0].signal(Signal::SIGKILL);
+            reach(RotationRequest::Finish, Step::Finished);
+            others[0] = second.start(&[]);
+            second.ask(async |node| node.transfer(context(), Some(Server(2))).await);
+            reach(RotationRequest::Finish, Step::Finished);
+            restarted
+        });
+        labrpc::real::run(write).expect("a runtime");
+        rotation.join().expect("the rotation succeeds")
+    });
+    for machine in &machines {
+        let trusted = fs::read_to_string(machine.file("ca.pem")).expect("the file exists");
+        assert_eq!(trusted.matches("BEGIN").count(), 1);
+        fs::write(&old_files.authority, trusted).expect("the file is writable");
+        let tls = Tls::open(old_files.clone()).ok();
+        let options = Options { tls, ..Options::default() };
+        let members = async { Cluster::new(vec![machine.address.to_string()], options).members().await };
+        let error = labrpc::real::run(members).expect("a runtime").expect_err("the old CA is not trusted");
+        assert!(error.to_string().contains("rejected the client certificate"), "{error}");
+    }
+    others[1].wait_for_line("refused a client: its certificate was not issued by a trusted CA");
+    let late = Machine::new();
+    assert_eq!(output(&mut late.command(&[&third.join_option(), &early_token])).0, Some(2));
+    late.start(&[&third.join_option(), &third.token(60)]).wait_for_line("joined the cluster as a voter");
+}
+
+/// Sets a flag, also during a panic.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
     }
 }

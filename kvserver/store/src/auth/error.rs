@@ -23,7 +23,10 @@ pub enum AuthError {
         "permission denied: none of the user's roles allows this request. Ask an administrator to grant access"
     )]
     PermissionDenied,
-    #[error("permission denied: the client certificate's common name is not a user. Add the user, or log in")]
+    #[error(
+        "permission denied: the client certificate belongs to neither a user nor a member of the cluster. Add the \
+         user, or log in"
+    )]
     UnknownCertificate,
     #[error(
         "a client certificate is required, because authentication is not enabled. Create one with `kv tls client`"

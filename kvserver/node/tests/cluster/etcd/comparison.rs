@@ -219,7 +219,11 @@ impl ServerPair {
                 "KV/Compact",
                 "kv/compaction",
                 CompactionResponse,
-                CompactionRequest { revision: chance.i64(-1..=last + 1), physical: true }
+                // etcd accepts revision 0 on a new store, which the manual lists as a difference.
+                CompactionRequest {
+                    revision: Some(chance.i64(0..=last + 1)).filter(|at| *at > 0).unwrap_or(-1),
+                    physical: true
+                }
             ),
             0..6 => ask!(
                 "Lease/LeaseGrant",

@@ -5,6 +5,7 @@ mod client;
 mod comparison;
 mod documented;
 mod grpc;
+mod logins;
 mod operations;
 mod random;
 mod server;

@@ -1,0 +1,212 @@
+//! A certificate authority (CA) whose key is available: one that raftlab generated, or a company's.
+//!
+//! Invariant: a certificate is returned only after it has been verified the way servers verify it.
+
+use crate::tls::Anchor;
+use crate::tls::key::Key;
+use crate::tls::pem::{read_certificates, replace, to_pem};
+use crate::tls::verify::{Verifier, servers};
+use crate::tls::x509::{Names, is_issued_by, parse};
+use kv_store::auth::Secret;
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod,
+    KeyUsagePurpose, PublicKeyData, SigningKey,
+};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use std::io;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+use x509_parser::extensions::ParsedExtension;
+
+/// Certificate lifetime in years.
+pub(crate) const VALIDITY_YEARS: i32 = 10;
+
+/// The whole subject of every CA that raftlab generates. Earlier versions put it into certificates without reading it.
+const COMMON_NAME: &str = "raftlab cluster authority";
+
+/// The position of the issuer among the signed fields of a certificate, after the version, the serial number and the
+/// signature algorithm (RFC 5280, section 4.1).
+const ISSUER_FIELD: usize = 3;
+
+/// A CA's certificate and key.
+pub struct Authority {
+    pub(crate) certificate: CertificateDer<'static>,
+    key: Key,
+}
+
+fn params(alt_names: Vec<String>, common_name: &str, year: i32) -> io::Result<CertificateParams> {
+    let mut params = CertificateParams::new(alt_names).map_err(io::Error::other)?;
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    params.not_before = rcgen::date_time_ymd(year - 1, 1, 1);
+    params.not_after = rcgen::date_time_ymd(year + VALIDITY_YEARS, 1, 1);
+    // Serial numbers must be unique per authority, even for certificates with the same key.
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    params.serial_number = Some((since_1970.as_nanos() as u64).into());
+    Ok(params)
+}
+
+fn has_key(certificate: &CertificateDer<'_>, key: &Key) -> bool {
+    parse(certificate).is_ok_and(|parsed| *parsed.public_key().subject_public_key.data == *key.der_bytes())
+}
+
+impl Authority {
+    /// Creates a CA with a new key.
+    ///
+    /// # Errors
+    /// Returns an error if there are no random numbers.
+    pub fn generate(year: i32) -> io::Result<Authority> {
+        Authority::self_signed(Key::generate()?, year)
+    }
+
+    fn self_signed(key: Key, year: i32) -> io::Result<Authority> {
+        let mut params = params(Vec::new(), COMMON_NAME, year)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        Ok(Authority { certificate: params.self_signed(&key).map_err(io::Error::other)?.into(), key })
+    }
+
+    /// Reads a key, and the certificate in `certificates` that belongs to it.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read, or the key belongs to none of the certificates.
+    pub fn open(certificates: &Path, key_file: &Path) -> io::Result<Authority> {
+        let key = Key::read(key_file)?;
+        match read_certificates(certificates)?.into_iter().find(|certificate| has_key(certificate, &key)) {
+            Some(certificate) => Ok(Authority { certificate, key }),
+            None => Err(io::Error::other(format!(
+                "cannot use {}: it is not the key of a certificate in {}. Put the matching files next to each other",
+                key_file.display(),
+                certificates.display()
+            ))),
+        }
+    }
+
+    /// Parses a certificate and its key in PEM format. Returns `None` if they do not match.
+    pub fn from_pem(certificate: &str, Secret(key): Secret<String>) -> Option<Authority> {
+        let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
+        let key = Key::parse(key).ok()?;
+        has_key(&certificate, &key).then_some(Authority { certificate, key })
+    }
+
+    /// Returns the certificate in PEM format.
+    pub fn certificate_pem(&self) -> String {
+        to_pem([&self.certificate])
+    }
+
+    /// Returns the key in PEM format, unless raftlab did not generate it. Such a key never leaves its machine.
+    pub fn shareable_key(&self) -> Option<Secret<String>> {
+        self.is_generated().then(|| Secret(self.key.pem.clone()))
+    }
+
+    /// Whether raftlab generated this CA.
+    pub fn is_generated(&self) -> bool {
+        parse(&self.certificate)
+            .is_ok_and(|parsed| parsed.subject().to_string() == format!("CN={COMMON_NAME}"))
+    }
+
+    /// Returns the public part.
+    ///
+    /// # Errors
+    /// Returns an error if the certificate is invalid.
+    pub fn anchor(&self) -> io::Result<Anchor> {
+        Anchor::of(self.certificate.clone())
+    }
+
+    /// Whether this certificate is the CA's own, from any year.
+    pub(crate) fn owns(&self, certificate: &CertificateDer<'_>) -> bool {
+        has_key(certificate, &self.key)
+    }
+
+    /// Whether this CA has issued the certificate in a file.
+    pub fn has_issued(&self, file: &Path) -> bool {
+        read_certificates(file).is_ok_and(|chain| is_issued_by(&chain[0], &self.certificate))
+    }
+
+    /// Whether the CA's certificate is valid now.
+    pub fn is_valid(&self) -> bool {
+        parse(&self.certificate).is_ok_and(|parsed| parsed.validity().is_valid())
+    }
+
+    /// Returns the same CA with a certificate from this year.
+    pub(crate) fn renewed(self, year: i32) -> io::Result<Authority> {
+        if !self.is_generated() {
+            return Err(io::Error::other("cannot renew a CA that raftlab did not generate. Ask its owner"));
+        }
+        Authority::self_signed(self.key, year)
+    }
+
+    /// Returns a certificate in PEM format.
+    pub(crate) fn issue(&self, names: &Names, key: &Key, year: i32) -> io::Result<String> {
+        let refusal = |cause: &str| {
+            io::Error::other(format!(
+                "cannot issue a certificate for {}: {cause}. Nothing was replaced; ask the CA's owner for a certificate",
+                names.common_name
+            ))
+        };
+        // rustls accepts any trusted certificate as an issuer, but other clients do not.
+        let authority = parse(&self.certificate)?;
+        if !authority.is_ca() && !authority.extensions().is_empty() {
+            return Err(refusal("the CA's certificate may not sign others"));
+        }
+        if !self.is_generated() && !self.is_valid() {
+            return Err(refusal("the CA's certificate is not valid now"));
+        }
+        let certificate = self.sign(names, key, year)?;
+        let first_day = SystemTime::from(rcgen::date_time_ymd(year, 1, 1));
+        let first_day = UnixTime::since_unix_epoch(first_day.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let verifier = Verifier::new(std::slice::from_ref(&self.certificate))?;
+        let chain = std::slice::from_ref(&certificate);
+        match verifier.find_problems(chain, &servers(&certificate), Path::new("ca.pem"), first_day).first() {
+            Some(problem) => Err(refusal(problem)),
+            None => Ok(to_pem(chain)),
+        }
+    }
+
+    fn sign(&self, names: &Names, key: &Key, year: i32) -> io::Result<CertificateDer<'static>> {
+        let authority = parse(&self.certificate)?;
+        let mut params = params(names.alt_names.clone(), &names.common_name, year)?;
+        // Servers connect to each other, so they need certificates for both roles.
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        if names.is_server() {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        let mut issuer = CertificateParams::default();
+        for extension in authority.extensions() {
+            if let ParsedExtension::SubjectKeyIdentifier(identifier) = extension.parsed_extension() {
+                issuer.key_identifier_method = KeyIdMethod::PreSpecified(identifier.0.to_vec());
+                params.use_authority_key_identifier_extension = true;
+            }
+        }
+        let draft = params.signed_by(key, &Issuer::new(issuer, &self.key)).map_err(io::Error::other)?;
+
+        // The issuer must equal the CA's subject byte for byte. rcgen cannot write every name, for example
+        // `DC=corp, DC=example`, so put it in and sign again.
+        let split = |sequence: &[u8]| {
+            yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der()))
+        };
+        let join = |fields: &[Vec<u8>]| {
+            yasna::construct_der(|writer| {
+                writer.write_sequence(|sequence| {
+                    fields.iter().for_each(|field| sequence.next().write_der(field))
+                });
+            })
+        };
+        let mut parts = split(draft.der())?;
+        let mut fields = split(&parts[0])?;
+        fields[ISSUER_FIELD] = authority.subject().as_raw().to_vec();
+        parts[0] = join(&fields);
+        let signature = self.key.sign(&parts[0]).map_err(io::Error::other)?;
+        parts[2] = yasna::construct_der(|writer| writer.write_bitvec_bytes(&signature, 8 * signature.len()));
+        Ok(join(&parts).into())
+    }
+
+    /// Replaces a certificate with one from this CA that has the same names and key.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read or written. The old certificate then stays in place.
+    pub fn reissue(&self, certificate: &Path, key: &Path, year: i32) -> io::Result<()> {
+        let names = Names::of(&read_certificates(certificate)?[0]);
+        replace(certificate, &self.issue(&names, &Key::read(key)?, year)?)
+    }
+}

@@ -1,0 +1,72 @@
+//! Private keys in PKCS#8, PKCS#1 or SEC1 form. With ring, rcgen reads only the first, so rustls loads them.
+
+use rcgen::{PublicKeyData, SignatureAlgorithm, SigningKey};
+use rustls::SignatureScheme;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::sign::Signer;
+use std::io;
+use std::path::Path;
+use x509_parser::prelude::FromDer;
+use x509_parser::x509::SubjectPublicKeyInfo;
+
+const ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
+    (SignatureScheme::ECDSA_NISTP256_SHA256, &rcgen::PKCS_ECDSA_P256_SHA256),
+    (SignatureScheme::ECDSA_NISTP384_SHA384, &rcgen::PKCS_ECDSA_P384_SHA384),
+    (SignatureScheme::ED25519, &rcgen::PKCS_ED25519),
+    (SignatureScheme::RSA_PKCS1_SHA256, &rcgen::PKCS_RSA_SHA256),
+];
+
+pub(crate) struct Key {
+    pub(crate) pem: String,
+    signer: Box<dyn Signer>,
+    algorithm: &'static SignatureAlgorithm,
+    public: Vec<u8>,
+}
+
+impl Key {
+    pub(crate) fn generate() -> io::Result<Key> {
+        Key::parse(rcgen::KeyPair::generate().map_err(io::Error::other)?.serialize_pem())
+    }
+
+    pub(crate) fn read(path: &Path) -> io::Result<Key> {
+        // Editors and `openssl pkcs12` put text in any encoding around the key.
+        let read = || Key::parse(String::from_utf8_lossy(&std::fs::read(path)?).into_owned());
+        read()
+            .map_err(|error| io::Error::new(error.kind(), format!("cannot read {}: {error}", path.display())))
+    }
+
+    pub(crate) fn parse(pem: String) -> io::Result<Key> {
+        let load = || {
+            let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok()?;
+            let key = rustls::crypto::ring::sign::any_supported_type(&der).ok()?;
+            let (signer, algorithm) = ALGORITHMS
+                .into_iter()
+                .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[scheme])?, algorithm)))?;
+            let info = key.public_key()?;
+            let public = SubjectPublicKeyInfo::from_der(&info).ok()?.1.subject_public_key.data.to_vec();
+            Some(Key { pem: pem.clone(), signer, algorithm, public })
+        };
+        load().ok_or_else(|| {
+            io::Error::other(
+                "expected an RSA, P-256, P-384 or Ed25519 key in PEM format, without a passphrase",
+            )
+        })
+    }
+}
+
+impl PublicKeyData for Key {
+    fn der_bytes(&self) -> &[u8] {
+        &self.public
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.algorithm
+    }
+}
+
+impl SigningKey for Key {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        self.signer.sign(message).map_err(|_| rcgen::Error::RemoteKeyError)
+    }
+}

@@ -1,0 +1,114 @@
+//! The certificate at the other end of a connection.
+
+use crate::auth::Channel;
+use crate::tls::endpoint::{CHECK_INTERVAL, Config};
+use crate::tls::verify::is_valid_for;
+use crate::tls::x509::{common_name, is_issued_by, parse, subject_alt_names};
+use crate::tls::{ANY_SERVER, Authority, Tls};
+use rustls::CommonState;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// A certificate that has been verified in a handshake.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerCertificate {
+    /// The certificate, followed by any intermediate ones.
+    chain: Arc<[CertificateDer<'static>]>,
+    verified: UnixTime,
+}
+
+/// A public key, which stays the same when its certificate is renewed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyId(String);
+
+impl KeyId {
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> KeyId {
+        let key =
+            parse(certificate).map_or(&certificate[..], |parsed| parsed.tbs_certificate.subject_pki.raw);
+        KeyId(base64::Engine::encode(&base64::engine::general_purpose::STANDARD, key))
+    }
+}
+
+impl PeerCertificate {
+    /// Returns the certificate that the other side of a connection has presented.
+    pub fn of(connection: &CommonState) -> Option<PeerCertificate> {
+        let chain = connection.peer_certificates().filter(|chain| !chain.is_empty())?;
+        Some(PeerCertificate { chain: chain.into(), verified: UnixTime::now() })
+    }
+
+    /// Returns whether the certificate is valid for this name.
+    pub fn is_valid_for(&self, name: &str) -> bool {
+        is_valid_for(&self.chain[0], name)
+    }
+
+    /// Returns whether this CA has issued the certificate.
+    pub fn is_issued_by(&self, authority: &Authority) -> bool {
+        is_issued_by(&self.chain[0], &authority.certificate)
+    }
+
+    /// Returns the common name; empty if there is none.
+    pub fn common_name(&self) -> String {
+        common_name(&self.chain[0])
+    }
+
+    /// Returns the servers that the certificate is for, such as `s1`.
+    pub fn server_names(&self) -> String {
+        let names = subject_alt_names(&self.chain[0]);
+        let servers = names.iter().filter_map(|name| name.strip_suffix(ANY_SERVER)?.strip_suffix('.'));
+        servers.collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the public key.
+    pub fn key(&self) -> KeyId {
+        KeyId::of(&self.chain[0])
+    }
+
+    /// Returns what a TLS connection with this certificate, or without one, proves about its client.
+    pub fn channel(certificate: Option<&PeerCertificate>) -> Channel {
+        match certificate {
+            None => Channel::NoCertificate,
+            Some(certificate) if certificate.is_valid_for(ANY_SERVER) => {
+                Channel::ServerCertificate(certificate.clone())
+            }
+            Some(certificate) => Channel::Certificate(certificate.common_name()),
+        }
+    }
+}
+
+/// Follows whether the CA that authenticated a connection is still trusted. A certificate that merely expires does not
+/// end its connection.
+pub struct Trust {
+    tls: Tls,
+    certificate: Option<PeerCertificate>,
+    /// The last configuration that accepted the certificate.
+    accepted_by: Option<Arc<Config>>,
+}
+
+impl Trust {
+    /// Starts to follow a connection. One without a certificate stays trusted.
+    pub fn new(tls: &Tls, certificate: Option<PeerCertificate>) -> Trust {
+        Trust { accepted_by: None, tls: tls.clone(), certificate }
+    }
+
+    /// Returns whether the CA is still trusted.
+    pub fn holds(&mut self) -> bool {
+        let Some(PeerCertificate { chain, verified }) = &self.certificate else { return true };
+        let config = self.tls.config();
+        let holds = self.accepted_by.as_ref().is_some_and(|known| Arc::ptr_eq(known, &config))
+            || config.verifier.of_callers.verify_client_cert(&chain[0], &chain[1..], *verified).is_ok();
+        self.accepted_by = holds.then_some(config);
+        holds
+    }
+
+    /// Completes when the CA is no longer trusted.
+    pub async fn ended(mut self) {
+        // Short connections end before the first check, which verifies the certificate again.
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL / 2).await;
+            if !self.holds() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The steps by which one server's files move to a new certificate authority (CA).
+//!
+//! Invariants
+//! - The files say how far the server has got, so every step can be repeated after a crash.
+//! - After every single write, the files work together.
+//!
+//! Decision: a server keeps its old certificate until the operator finishes the rotation. Reason: clients that have only
+//! the old `ca.pem` could not verify the new one.
+
+use crate::tls::certificates::current_year;
+use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
+use crate::tls::x509::{Names, is_issued_by};
+use crate::tls::{Authority, Files};
+use raftlab_types::Server;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+
+/// The names of the certificates that `kv` uses by default, in order of preference.
+pub const DEFAULT_CLIENTS: [&str; 2] = ["kv", "root"];
+
+/// How far a server has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Step {
+    /// It knows only the old CA.
+    NotStarted,
+    /// It trusts both CAs, and has the new key.
+    TrustsBoth,
+    /// Its own certificate is from the new CA.
+    Switched,
+    /// It trusts only the new CA.
+    Finished,
+}
+
+/// A request about the cluster's CA. `Start` and `Finish` are repeated until the servers have got far enough.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RotationRequest {
+    /// Changes nothing.
+    Status,
+    /// Creates a new CA, unless a rotation is in progress.
+    Start,
+    /// Moves the servers to the new CA, and then ends the trust in the old one.
+    Finish,
+}
+
+/// The state of the latest rotation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RotationStatus {
+    /// Whether the server that responds has the key of the CA.
+    pub has_key: bool,
+    /// The new CA's certificate in PEM format; empty if there has been no rotation.
+    pub certificate: String,
+    /// How far each member has got; empty if there has been no rotation.
+    pub steps: BTreeMap<Server, Step>,
+    /// The members that do not respond.
+    pub down: BTreeSet<Server>,
+}
+
+impl RotationStatus {
+    /// Whether a client with these files could no longer connect after the rotation. A server's certificate is replaced by
+    /// its server.
+    pub fn would_lock_out(&self, files: &Files) -> bool {
+        let Ok(new) = CertificateDer::from_pem_slice(self.certificate.as_bytes()) else { return false };
+        let trusted = read_certificates(&files.authority).unwrap_or_default();
+        let is_old = |own: &CertificateDer<'_>| !is_issued_by(own, &new) && !Names::of(own).is_server();
+        !trusted.iter().any(|certificate| is_issued_by(certificate, &new))
+            || read_certificates(&files.certificate).is_ok_and(|chain| is_old(&chain[0]))
+    }
+}
+
+/// The files of a server that has the key of its CA.
+#[derive(Clone, Debug)]
+pub struct IssuerFiles {
+    /// The trusted CAs, and the server's certificate and key.
+    pub files: Files,
+    /// The key of the CA that issues new certificates.
+    pub authority_key: PathBuf,
+}
+
+impl IssuerFiles {
+    /// Reads the CA that issues new certificates.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Authority::open`].
+    pub fn authority(&self) -> io::Result<Authority> {
+        Authority::open(&self.files.authority, &self.authority_key)
+    }
+
+    /// Checks that a rotation can replace the files.
+    ///
+    /// # Errors
+    /// Returns an error if raftlab did not generate the CA, or a directory is not writable.
+    pub fn check_replaceable(&self) -> io::Result<()> {
+        if !self.authority()?.is_generated() {
+            return Err(io::Error::other("raftlab did not generate its CA"));
+        }
+        let paths = [&self.files.authority, &self.files.certificate, &self.authority_key];
+        paths.into_iter().try_for_each(|path| Replacement::prepare(path, "").map(drop))
+    }
+
+    /// Brings the files to this step of a rotation to `new`. Earlier steps that are missing are taken first.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read or written.
+    pub fn advance(&self, new: &Authority, step: Step) -> io::Result<()> {
+        let Files { authority, certificate, key } = &self.files;
+        let reissue = |certificate: &PathBuf, key: &PathBuf| {
+            if new.has_issued(certificate) { Ok(()) } else { new.reissue(certificate, key, current_year()) }
+        };
+        if step >= Step::TrustsBoth {
+            let trusted = read_certificates(authority)?;
+            if !trusted.iter().any(|certificate| new.owns(certificate)) {
+                replace(authority, &to_pem([&new.certificate].into_iter().chain(&trusted)))?;
+            }
+            let key =
+                new.shareable_key().ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
+            replace(&self.authority_key, &key.0)?;
+            // This keeps `kv` working on the server's machine.
+            for client in DEFAULT_CLIENTS {
+                let file = |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
+                if file("").exists() && file("-key").exists() {
+                    reissue(&file(""), &file("-key"))?;
+                }
+            }
+        }
+        if step >= Step::Switched {
+            reissue(certificate, key)?;
+        }
+        if step >= Step::Finished {
+            replace(authority, &new.certificate_pem())?;
+        }
+        Ok(())
+    }
+}

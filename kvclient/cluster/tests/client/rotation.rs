@@ -1,0 +1,112 @@
+//! Certificates that a server replaces by itself: when they are not valid, and when its CA is replaced.
+
+use crate::tls::{handshake, holder, load_tls};
+use kv_cluster::certificates::{current_year, keep_current, make, renew, renew_authority};
+use kv_cluster::tls::rotation::{IssuerFiles, Step};
+use kv_cluster::tls::{ANY_SERVER, Authority, RELOAD_TIME, Trust};
+use std::fs;
+use std::path::Path;
+use tempfile::TempDir;
+use tokio::io::duplex;
+use tokio::time::timeout;
+
+fn folder_with(server: &str, authority_from: Option<&Path>) -> TempDir {
+    let folder = tempfile::tempdir().expect("a directory");
+    for (from, name) in authority_from.iter().flat_map(|from| [(from, "ca.pem"), (from, "ca-key.pem")]) {
+        fs::copy(from.join(name), folder.path().join(name)).expect("the file exists");
+    }
+    make(folder.path(), &[holder(server, true), holder("kv", false)], current_year())
+        .expect("it is writable");
+    folder
+}
+
+fn advance(folder: &TempDir, server: &str, new: &Authority, step: Step) {
+    let files = load_tls(folder.path(), server).files().clone();
+    let issuer = IssuerFiles { files, authority_key: folder.path().join("ca-key.pem") };
+    issuer.advance(new, step).expect("the files are writable");
+}
+
+#[test]
+fn certificates_are_renewed_every_year_and_for_new_names() {
+    let (folder, year) = (tempfile::tempdir().expect("a directory"), current_year());
+    let (path, mut server) = (folder.path(), [holder("s1", true)]);
+    let update = |server: &[_], year| {
+        keep_current(path, server, year).expect("the files are usable");
+        fs::read(path.join("s1.pem")).expect("the certificate exists")
+    };
+    make(path, &[], year - 1).expect("the directory is writable");
+    let old_authority = fs::read(path.join("ca.pem")).expect("the authority exists");
+    let (first, before) = (update(&server, year - 1), load_tls(path, "s1").expiry());
+    assert_eq!(update(&server, year - 1), first);
+    let (renewed, after) = (update(&server, year), load_tls(path, "s1").expiry());
+    assert!(after.certificate > before.certificate && after.authority > before.authority);
+    server[0].hosts.push("10.0.0.1".to_owned());
+    assert_ne!(update(&server, year), renewed);
+    // Other servers renew their copy of the authority on another day.
+    fs::write(path.join("ca.pem"), old_authority).expect("the file is writable");
+    assert!(load_tls(path, "s1").is_valid());
+}
+
+#[test]
+fn a_certificate_that_is_not_valid_now_is_replaced() {
+    let (year, server, foreign) = (current_year(), [holder("s1", true)], folder_with("s1", None));
+    let copy = |path: &Path, name| fs::copy(foreign.path().join(name), path.join(name)).map(drop);
+    type Damage<'a> = &'a dyn Fn(&Path) -> std::io::Result<()>;
+    let damages: [(&str, Damage<'_>); 6] = [
+        ("expired", &|path| renew(path, &server, year - 20).map(drop)),
+        ("from the future", &|path| {
+            renew_authority(path, year + 30).and(renew(path, &server, year + 30)).map(drop)
+        }),
+        ("from another CA", &|path| copy(path, "s1.pem").and(copy(path, "s1-key.pem"))),
+        ("for another key", &|path| copy(path, "s1-key.pem")),
+        ("empty", &|path| fs::write(path.join("s1.pem"), "")),
+        ("without a usable key", &|path| fs::write(path.join("s1-key.pem"), [0; 200])),
+    ];
+    for (name, damage) in damages {
+        let folder = folder_with("s1", None);
+        damage(folder.path()).expect(name);
+        keep_current(folder.path(), &server, year).expect(name);
+        let authority = Authority::open(&folder.path().join("ca.pem"), &folder.path().join("ca-key.pem"));
+        assert!(load_tls(folder.path(), "s1").is_valid() && authority.expect(name).is_valid(), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn servers_that_are_one_step_apart_accept_each_other() {
+    let ahead = folder_with("s1", None);
+    let behind = folder_with("s2", Some(ahead.path()));
+    let client_folder = folder_with("s9", Some(ahead.path()));
+    let new = Authority::generate(current_year()).expect("there are random numbers");
+    for step in [Step::TrustsBoth, Step::Switched, Step::Finished] {
+        advance(&ahead, "s1", &new, step);
+        // Neither a repeated step nor the yearly renewal skips ahead.
+        advance(&ahead, "s1", &new, step);
+        keep_current(ahead.path(), &[holder("s1", true)], current_year() + 1).expect("the files are usable");
+        let (s1, s2) = (load_tls(ahead.path(), "s1"), load_tls(behind.path(), "s2"));
+        assert_eq!(handshake(&s1, &s2, ANY_SERVER).await, Some(true), "{step:?}");
+        assert_eq!(handshake(&s2, &s1, ANY_SERVER).await, Some(false), "{step:?}");
+        assert!(handshake(&load_tls(ahead.path(), "kv"), &s1, ANY_SERVER).await.is_some(), "{step:?}");
+        let unchanged_client = handshake(&load_tls(client_folder.path(), "kv"), &s1, ANY_SERVER).await;
+        assert_eq!(unchanged_client.is_some(), step == Step::TrustsBoth, "{step:?}");
+        advance(&behind, "s2", &new, step);
+    }
+}
+
+#[tokio::test]
+async fn only_connections_of_the_old_ca_end() {
+    let (folder, new) = (folder_with("s1", None), Authority::generate(current_year()).expect("a new CA"));
+    let old_client = load_tls(folder.path(), "kv");
+    let accept = async |client: kv_cluster::Tls, server: &kv_cluster::Tls| {
+        let (calling, serving) = duplex(1 << 16);
+        let (_stream, accepted) = tokio::join!(client.connect(calling, ANY_SERVER), server.accept(serving));
+        Trust::new(server, Some(accepted.expect("the client is trusted").1))
+    };
+    advance(&folder, "s1", &new, Step::TrustsBoth);
+    let server = load_tls(folder.path(), "s1");
+    let (mut old, mut current) =
+        (accept(old_client, &server).await, accept(load_tls(folder.path(), "kv"), &server).await);
+    assert!(old.holds() && current.holds());
+    advance(&folder, "s1", &new, Step::Finished);
+    timeout(10 * RELOAD_TIME, old.ended()).await.expect("the connection ends");
+    assert!(current.holds());
+}

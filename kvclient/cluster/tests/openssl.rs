@@ -1,0 +1,84 @@
+//! Issues certificates from CAs that `openssl` has created, and verifies them with `openssl`.
+
+use kv_cluster::certificates::{Holder, current_year, holders, keep_current, make, renew};
+use kv_cluster::tls::Authority;
+use kv_cluster::{Files, Tls};
+use std::fs;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+use tempfile::TempDir;
+
+fn main() -> ExitCode {
+    testkit::run(testkit::tests![
+        a_companys_ca_issues_and_renews_with_a_key_in_any_form,
+        a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing
+    ])
+}
+
+/// Runs a command line, which must succeed, and returns its output.
+fn openssl(folder: &Path, line: &str) -> String {
+    let mut command = Command::new(testkit::program("openssl"));
+    let output = command.args(line.split_whitespace()).current_dir(folder).output().expect("openssl starts");
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Returns a directory with a CA, and a certificate for s1 and the user ann in `node.pem`.
+fn company(create_key: &str, extension: &str) -> TempDir {
+    let folder = tempfile::tempdir().expect("a directory");
+    let names = "subjectAltName=DNS:s1.server.raftlab,DNS:server.raftlab,IP:10.0.0.1";
+    fs::write(folder.path().join("names"), names).expect("the directory is writable");
+    for line in [
+        &create_key.replace("FILE", "ca-key.pem"),
+        &format!(
+            "req -x509 -key ca-key.pem -out ca.pem -subj /DC=example/DC=corp/OU=a/OU=b/CN=Issuer {extension}"
+        ),
+        &create_key.replace("FILE", "node-key.pem"),
+        "req -new -key node-key.pem -subj /CN=ann -out request",
+        "x509 -req -in request -CA ca.pem -CAkey ca-key.pem -set_serial 2 -extfile names -out node.pem",
+    ] {
+        openssl(folder.path(), line);
+    }
+    folder
+}
+
+const SEC1: &str = "ecparam -genkey -name secp384r1 -out FILE";
+
+fn a_companys_ca_issues_and_renews_with_a_key_in_any_form() {
+    for create_key in ["genrsa -traditional -out FILE 2048", SEC1, "genpkey -algorithm ed25519 -out FILE"] {
+        let (folder, year) = (company(create_key, ""), current_year());
+        let (path, file) = (folder.path(), |name| folder.path().join(name));
+        let authority = fs::read(file("ca.pem")).expect("the file exists");
+        renew(path, &holders(path).expect("the files are readable"), year).expect("the key is usable");
+        let client = [Holder { name: "bob".to_owned(), server: false, hosts: Vec::new() }];
+        make(path, &client, year).expect("the key is usable");
+        openssl(path, "verify -CAfile ca.pem -purpose sslclient node.pem bob.pem");
+        assert!(openssl(path, "x509 -in node.pem -noout -subject").ends_with("ann\n"));
+        let files =
+            Files { authority: file("ca.pem"), certificate: file("node.pem"), key: file("node-key.pem") };
+        Tls::open(files).expect("the files match").check_server("s1").expect("the names are kept");
+
+        keep_current(path, &client, year).expect("the files are usable");
+        assert_eq!(fs::read(file("ca.pem")).expect("the file exists"), authority);
+        let authority = Authority::open(&file("ca.pem"), &file("ca-key.pem")).expect("the files match");
+        assert!(authority.shareable_key().is_none());
+    }
+}
+
+fn a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing() {
+    let other_key = company(SEC1, "");
+    fs::copy(other_key.path().join("node-key.pem"), other_key.path().join("ca-key.pem"))
+        .expect("the file exists");
+    let constrained = company(SEC1, "-addext nameConstraints=critical,permitted;DNS:corp.example");
+    let encrypted = company(SEC1, "");
+    openssl(encrypted.path(), "pkey -in node-key.pem -aes128 -passout pass:secret -out ca-key.pem");
+    for (folder, cause) in
+        [(other_key, "not the key of"), (constrained, "NameConstraint"), (encrypted, "passphrase")]
+    {
+        let certificate = || fs::read(folder.path().join("node.pem")).expect("the file exists");
+        let (before, all) = (certificate(), holders(folder.path()).expect("the files are readable"));
+        let error = renew(folder.path(), &all, current_year()).expect_err(cause).to_string();
+        assert!(error.contains(cause), "{error}");
+        assert_eq!(certificate(), before);
+    }
+}

@@ -1,0 +1,90 @@
+//! `kv cluster rotate-ca`: replaces the certificate authority (CA) of a running cluster.
+
+use crate::Failure;
+use crate::requester::Requester;
+use crate::show::print;
+use kv_cluster::tls::rotation::{RotationRequest, RotationStatus, Step};
+use labrpc::context;
+use raftlab_types::Server;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long the servers may take for all steps, in addition to `--timeout`.
+const STEPS_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+async fn send(requester: &Requester, request: RotationRequest) -> Result<RotationStatus, Failure> {
+    let status = requester.ask_if_supported(async |node| node.rotation(context(), request).await).await?;
+    let too_old = "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
+    status.ok_or_else(|| Failure::Cluster(too_old.to_owned()))
+}
+
+fn list<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
+    servers.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Failure> {
+    let Some(tls) = &requester.options.tls else {
+        return Err(Failure::Usage(
+            "cannot replace the CA: this connection does not use TLS. Set --tls".to_owned(),
+        ));
+    };
+    if finish && send(requester, RotationRequest::Status).await?.would_lock_out(tls.files()) {
+        return Err(Failure::Usage(format!(
+            "cannot finish: {} or the certificate next to it is from the old CA, so you would be locked out. Replace \
+             both first",
+            tls.files().authority.display()
+        )));
+    }
+    let (request, target) = if finish {
+        (RotationRequest::Finish, Step::Finished)
+    } else {
+        (RotationRequest::Start, Step::TrustsBoth)
+    };
+    let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
+    let (status, behind) = loop {
+        let status = send(requester, request).await?;
+        let behind = status.steps.iter().filter(|(_, step)| **step < target).map(|(server, _)| *server);
+        let behind: Vec<Server> = behind.collect();
+        if behind.iter().all(|server| status.down.contains(server)) && 2 * behind.len() < status.steps.len() {
+            break (status, behind);
+        }
+        if Instant::now() >= deadline {
+            return Err(Failure::Cluster(format!(
+                "the CA has not been replaced in time: waiting for {}. Check their logs, then run the command again",
+                list(&behind)
+            )));
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    let done = list(status.steps.keys().filter(|server| !behind.contains(server)));
+    print(&format!(
+        "{} on {done}\n",
+        if finish { "only the new CA is trusted" } else { "both CAs are trusted" }
+    ))?;
+    if !behind.is_empty() {
+        print(&format!("not responding: {}. A server catches up when it starts\n", list(&behind)))?;
+    }
+    if !finish {
+        eprintln!(
+            "Give every client the new ca.pem from a server, and a new certificate: kv tls renew DIR, or kv tls client \
+             DIR NAME.\nThen run: kv cluster rotate-ca --finish"
+        );
+    }
+    Ok(())
+}
+
+/// Returns a line that says what else it takes to lock this server out; empty if its removal is enough.
+pub(crate) async fn advice_on_removal(requester: &Requester, server: Server) -> String {
+    let status =
+        requester.cluster.request(async |node| node.rotation(context(), RotationRequest::Status).await);
+    if requester.options.tls.is_some()
+        && let Ok(Ok(Ok(RotationStatus { has_key: true, .. }))) = timeout(2 * POLL_INTERVAL, status).await
+    {
+        return format!(
+            "{server} has had the CA's key, with which it can get back in. Unless you erase its disk, run `kv cluster \
+             rotate-ca`\n"
+        );
+    }
+    String::new()
+}
