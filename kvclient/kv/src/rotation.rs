@@ -67,8 +67,7 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     }
     if !finish {
         eprintln!(
-            "Give every client the new ca.pem from a server, and a new certificate: kv tls renew DIR, or kv tls client \
-             DIR NAME.\nThen run: kv cluster rotate-ca --finish"
+            "Give every client a server's new ca.pem, and a new certificate: kv tls client DIR NAME\nThen run: kv cluster rotate-ca --finish"
         );
     }
     Ok(())

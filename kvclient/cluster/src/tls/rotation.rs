@@ -60,12 +60,15 @@ pub struct RotationStatus {
 }
 
 impl RotationStatus {
-    /// Whether a client with these files could no longer connect after the rotation. A server's certificate is replaced by
-    /// its server.
+    /// Whether a client with these files could no longer connect after the rotation. A server replaces its own
+    /// certificate, and the default ones next to the CA's key.
     pub fn would_lock_out(&self, files: &Files) -> bool {
         let Ok(new) = CertificateDer::from_pem_slice(self.certificate.as_bytes()) else { return false };
         let trusted = read_certificates(&files.authority).unwrap_or_default();
-        let is_old = |own: &CertificateDer<'_>| !is_issued_by(own, &new) && !Names::of(own).is_server();
+        let authority = Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
+        let has_key = authority.is_ok_and(|authority| authority.owns(&new));
+        let is_old =
+            |own: &CertificateDer<'_>| !is_issued_by(own, &new) && !Names::of(own).is_server() && !has_key;
         !trusted.iter().any(|certificate| is_issued_by(certificate, &new))
             || read_certificates(&files.certificate).is_ok_and(|chain| is_old(&chain[0]))
     }
@@ -118,16 +121,16 @@ impl IssuerFiles {
             let key =
                 new.shareable_key().ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
             replace(&self.authority_key, &key.0)?;
-            // This keeps `kv` working on the server's machine.
+        }
+        if step >= Step::Switched {
+            reissue(certificate, key)?;
+            // This keeps `kv` working on the server's machine. Any earlier, and some servers might not accept it yet.
             for client in DEFAULT_CLIENTS {
                 let file = |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
                 if file("").exists() && file("-key").exists() {
                     reissue(&file(""), &file("-key"))?;
                 }
             }
-        }
-        if step >= Step::Switched {
-            reissue(certificate, key)?;
         }
         if step >= Step::Finished {
             replace(authority, &new.certificate_pem())?;

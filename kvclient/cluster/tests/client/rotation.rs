@@ -102,6 +102,7 @@ async fn only_connections_of_the_old_ca_end() {
         Trust::new(server, Some(accepted.expect("the client is trusted").1))
     };
     advance(&folder, "s1", &new, Step::TrustsBoth);
+    renew(folder.path(), &[holder("kv", false)], current_year()).expect("the new CA issues it");
     let server = load_tls(folder.path(), "s1");
     let (mut old, mut current) =
         (accept(old_client, &server).await, accept(load_tls(folder.path(), "kv"), &server).await);

@@ -8,6 +8,9 @@ mod node;
 mod refusals;
 
 use api::FakeApi;
+use k8s_openapi::ByteString;
+use kv_cluster::certificates::current_year;
+use kv_cluster::tls::Authority;
 use node::{GONE, IMAGE, NEXT_IMAGE, Node, OLD_IMAGE};
 use operator::{Api, run};
 use serde_json::{Value, json};
@@ -133,6 +136,30 @@ impl Kubernetes {
         }
     }
 
+    /// Follows the manual's steps for a new CA as far as the secrets are concerned. The fake node does not update files.
+    async fn assert_authority_replaced(&self) {
+        let folder = tempfile::tempdir().expect("a directory");
+        let new = Authority::generate(current_year()).expect("there are random numbers");
+        let secret = |name| self.api.lock().get("secrets", name).expect("the secret exists").clone();
+        let encode = |text: String| json!(ByteString(text.into_bytes()));
+        let decode = |value: &Value| serde_json::from_value::<ByteString>(value.clone()).expect("base64").0;
+        let (mut issued, mut authority) = (secret("kv-certificates"), secret("kv-authority"));
+        let old = String::from_utf8(decode(&issued["data"]["ca.pem"])).expect("PEM is text");
+        issued["data"]["ca.pem"] = encode(new.certificate_pem() + &old);
+        let key = new.shareable_key().expect("the CA was generated").0;
+        authority["data"] = json!({"ca.pem": encode(new.certificate_pem()), "ca-key.pem": encode(key)});
+        issued["metadata"]["annotations"].as_object_mut().map(|all| all.remove("raftlab.io/year"));
+        self.api.lock().put("secrets", authority);
+        self.api.lock().put("secrets", issued.clone());
+        let is_new = |name: &&str| {
+            let file = folder.path().join(name);
+            std::fs::write(&file, decode(&secret("kv-certificates")["data"][name])).expect("it is writable");
+            new.has_issued(&file)
+        };
+        self.wait_until("new certificates", || ["kv.pem", "root.pem", "s1.pem"].iter().all(is_new)).await;
+        assert_eq!(secret("kv-certificates")["data"]["ca.pem"], issued["data"]["ca.pem"]);
+    }
+
     fn servers(&self) -> Vec<String> {
         let pods = self.api.lock().list("pods");
         let server = |pod: &Value| Some(pod["metadata"]["labels"]["raftlab.io/server"].as_str()?.to_owned());
@@ -179,6 +206,7 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
         kubernetes.patch("replicas", 3.into());
         kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s3", "s4"]);
+        kubernetes.assert_authority_replaced().await;
     });
 }
 
