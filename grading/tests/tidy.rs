@@ -187,7 +187,10 @@ fn crate_dependencies_follow_the_architecture() {
         ),
         ("kv-http", vec!["kv-cluster", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
         ("raftlab-operator", vec!["kv-cluster", "labrpc", "raftlab-types"]),
-        ("raftlab-kvserver", vec!["kv-cluster", "kv-http", "kv-node", "raftlab-types", "tracecheck-schema"]),
+        (
+            "raftlab-kvserver",
+            vec!["kv-cluster", "kv-http", "kv-node", "labrpc", "raftlab-types", "tracecheck-schema"],
+        ),
         ("raftlab-lesson", vec!["chaos", "raft", "raftlab-kvserver"]),
         ("raftlab-kv", vec!["kv-cluster", "kv-load", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
         ("monitors", vec!["labrpc", "raftlab-types", "scenario", "tracecheck-judge"]),

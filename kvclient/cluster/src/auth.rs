@@ -1,7 +1,7 @@
 //! How clients prove who they are, and the requests that manage users and roles.
 
 use crate::json::bytes;
-use crate::tls::PeerCertificate;
+use crate::tls::{ANY_SERVER, PeerCertificate};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_store::auth::{Access, AuthChange, Permission, Secret};
@@ -48,6 +48,19 @@ pub enum Channel {
     Server,
     /// The client has a server's certificate. It has a server's rights only while that server is a member.
     ServerCertificate(PeerCertificate),
+}
+
+impl PeerCertificate {
+    /// Returns what a TLS connection with this certificate, or without one, proves about its client.
+    pub fn channel(certificate: Option<&PeerCertificate>) -> Channel {
+        match certificate {
+            None => Channel::NoCertificate,
+            Some(certificate) if certificate.is_valid_for(ANY_SERVER) => {
+                Channel::ServerCertificate(certificate.clone())
+            }
+            Some(certificate) => Channel::Certificate(certificate.common_name()),
+        }
+    }
 }
 
 impl Channel {

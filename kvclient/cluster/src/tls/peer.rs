@@ -1,6 +1,5 @@
 //! The certificate at the other end of a connection.
 
-use crate::auth::Channel;
 use crate::tls::endpoint::{CHECK_INTERVAL, Config};
 use crate::tls::verify::is_valid_for;
 use crate::tls::x509::{common_name, is_issued_by, parse, subject_alt_names};
@@ -62,17 +61,6 @@ impl PeerCertificate {
     /// Returns the public key.
     pub fn key(&self) -> KeyId {
         KeyId::of(&self.chain[0])
-    }
-
-    /// Returns what a TLS connection with this certificate, or without one, proves about its client.
-    pub fn channel(certificate: Option<&PeerCertificate>) -> Channel {
-        match certificate {
-            None => Channel::NoCertificate,
-            Some(certificate) if certificate.is_valid_for(ANY_SERVER) => {
-                Channel::ServerCertificate(certificate.clone())
-            }
-            Some(certificate) => Channel::Certificate(certificate.common_name()),
-        }
     }
 }
 

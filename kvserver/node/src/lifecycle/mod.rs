@@ -13,3 +13,4 @@ pub(crate) mod roles;
 pub(crate) mod run;
 pub(crate) mod service_choice;
 mod shutdown;
+mod trace;

@@ -9,6 +9,7 @@ use crate::lifecycle::permits::Permits;
 use crate::lifecycle::restore;
 use crate::lifecycle::service_choice::Service;
 use crate::lifecycle::shutdown;
+use crate::lifecycle::trace::open_trace;
 use crate::membership::address_book::{AddressBook, InitialCluster, NextStart, Stage};
 use crate::membership::admission::Admission;
 use crate::membership::changes::Changes;
@@ -47,16 +48,14 @@ use kv_http::metrics::Metrics;
 use kvclient::protocol::KvRpc;
 use kvclient::remote::KvService;
 use kvserver::KvServer;
+use labrpc::Host;
 use labrpc::real::{self, HostOptions, RealHost};
-use labrpc::schema::{Header, RunId, SCHEMA};
 use labrpc::tcp::Listener;
-use labrpc::{Host, JsonLines, private};
 use raft::RaftRpc;
-use raft::core::{Durability, Index, Saved, Server, Snap};
+use raft::core::{Index, Saved, Server, Snap};
 use raft::storage::Store;
 use raft_wal::Wal;
 use std::cell::{Cell, RefCell};
-use std::fs::File;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -145,7 +144,7 @@ fn run_once(
     follows: Option<Service>,
 ) -> Result<AfterShutdown, StartError> {
     let disk = open(settings, metrics, follows)?;
-    let trace_file = open_trace(settings, &disk)?;
+    let trace_file = open_trace(settings, &disk.book, disk.wal.incarnation())?;
     let serve = serve(settings.clone(), disk, channels, started);
     let Some(trace_file) = trace_file else {
         return real::run(serve).map_err(failed_to("start the server's thread"))?;
@@ -221,27 +220,6 @@ fn open(
     let (store, first) = replay_committed(wal.clone(), saved, trailing, Meter::new(metrics))
         .map_err(failed_to("read the snapshot"))?;
     Ok(DiskState { wal, book, store, snapshot: first, service, last_index: last })
-}
-
-fn open_trace(settings: &Settings, disk: &DiskState) -> Result<Option<JsonLines<File>>, StartError> {
-    let Some(prefix) = &settings.trace else { return Ok(None) };
-    let mut name = prefix.as_os_str().to_owned();
-    name.push(format!("-{}.jsonl", disk.wal.incarnation()));
-    let header = Header {
-        schema: SCHEMA,
-        run: RunId { name: settings.cluster.clone(), seed: 0 },
-        kit: env!("CARGO_PKG_VERSION").to_owned(),
-        voters: disk.book.initial_members.clone(),
-        servers: disk.book.servers(),
-        scripted: Vec::new(),
-        durability: Durability::Real,
-    };
-    let file = private::options()
-        .write(true)
-        .create_new(true)
-        .open(&name)
-        .map_err(failed_to(format!("create the trace {}", name.display())))?;
-    JsonLines::new(file, &header).map(Some).map_err(failed_to("write the trace"))
 }
 
 async fn serve(
