@@ -231,6 +231,10 @@ pub struct RunArguments {
     /// submissions].
     #[arg(long, value_name = "FILE")]
     pub people: Option<PathBuf>,
+    /// The submission times as the platform exports them, for example Moodle's grading worksheet [default: times.csv next
+    /// to the submissions].
+    #[arg(long, value_name = "FILE")]
+    pub times: Option<PathBuf>,
     /// The course's rules: points, seeds, deadlines [default: rubric.toml next to the submissions].
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
@@ -244,7 +248,7 @@ pub struct RunArguments {
     /// Use secret seeds for final grading. The seeds are generated once and reused in later runs.
     #[arg(long = "final")]
     pub is_final: bool,
-    /// List who submitted what without grading anything.
+    /// List who submitted what and when, and who is late, without grading anything.
     #[arg(long)]
     pub dry_run: bool,
     /// Number of submissions to grade in parallel [default: one per processor].
@@ -306,6 +310,9 @@ pub struct RehearseArguments {
     /// The grades folder, or an archive written by `cargo grade archive`.
     #[arg(value_name = "GRADES")]
     pub file: PathBuf,
+    /// Read the submissions from this folder again, with their times and commits, instead of using the stored files.
+    #[arg(long, value_name = "CLASS")]
+    pub class: Option<PathBuf>,
     /// The folder for the new grades.
     #[arg(long, value_name = "DIR", default_value = "rehearsal")]
     pub out: PathBuf,

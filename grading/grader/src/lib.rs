@@ -9,14 +9,15 @@
 //! - `delivery` exports the grades and the grader to course platforms
 //! - `interview` and `exam` ask students about their own code; `selftest` grades hostile submissions
 //!
-//! Invariants: in lab 2 the process that judges a submission contains no student code. In labs 1 and 3 student code
-//! cannot access the results. If the kit or the machine fails, the result is *not graded*, never a zero.
+//! Invariants: in lab 2 the process that judges a submission contains no student code. In the other labs, code that
+//! could access the results is held for review. If the kit or the machine fails, the result is *not graded*, never a zero.
 
 #[macro_use]
 mod say;
 
 pub mod cli;
 pub mod commands;
+mod dates;
 pub mod delivery;
 pub mod exam;
 pub mod grades;

@@ -1,5 +1,6 @@
 //! Tests of the grader: a single program with one module per topic.
 
+mod deadlines;
 mod delivery;
 mod grades;
 mod intake;

@@ -1,15 +1,19 @@
 //! Tests for git repositories: the last commit is graded, and nothing configured in the repository is executed.
 
-use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, ids, list};
-use grader::intake::{ExtractedFiles, Platform, Submission, extract};
+use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, tar, zip};
+use grader::intake::{ExtractedFiles, History, Platform, Submission, TimeSource, extract};
 use std::path::Path;
 use std::process::Command;
 
 /// Runs git as a student would.
 fn git(folder: &Path, arguments: &[&str]) {
+    git_at("2026-10-01T12:00:00+02:00", folder, arguments);
+}
+
+fn git_at(time: &str, folder: &Path, arguments: &[&str]) {
     let mut git = Command::new(testkit::program("git"));
     git.args(["-c", "user.name=alice", "-c", "user.email=alice@localhost", "-c", "init.defaultBranch=main"]);
-    git.env("GIT_COMMITTER_DATE", "2026-10-01T12:00:00+02:00").env("GIT_CONFIG_GLOBAL", "/dev/null");
+    git.env("GIT_COMMITTER_DATE", time).env("GIT_CONFIG_GLOBAL", "/dev/null");
     let output = git.args(arguments).current_dir(folder).output().expect("git is installed");
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
@@ -40,6 +44,55 @@ pub(crate) fn the_last_commit_counts() {
     }
     let time = Submission::from_path(made.path()).submitted_at.expect("the commit has a time");
     assert_eq!(time.to_string(), "2026-10-01T10:00:00Z");
+}
+
+/// Returns the contents of a student file in each commit, newest first.
+fn versions(submission: &Submission) -> Option<Vec<Vec<u8>>> {
+    let history = History::of(submission, &list())?;
+    let [line, _] = history.lines();
+    line.iter()
+        .map(|version| history.files(version.commit.as_ref()?, &list())?.files.remove(ELECTION))
+        .collect()
+}
+
+/// Returns the files in a folder, including `.git`, below this name.
+fn contents(folder: &Path, name: &str) -> Vec<(String, Vec<u8>)> {
+    let entry = |entry: std::fs::DirEntry| {
+        let name = format!("{name}/{}", entry.file_name().display());
+        std::fs::read(entry.path())
+            .map_or_else(|_| contents(&entry.path(), &name), |bytes| vec![(name.clone(), bytes)])
+    };
+    std::fs::read_dir(folder).expect("the folder exists").flatten().flat_map(entry).collect()
+}
+
+pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
+    let (made, class) = (Fixture::with_files(&[(ELECTION, CODE)]), Fixture::new());
+    commit_all(&made);
+    made.add(ELECTION, b"later");
+    git_at("2026-10-09T12:00:00Z", made.path(), &["commit", "-qam", "Lab 2B"]);
+    let expected = Some(vec![b"later".to_vec(), CODE.to_vec()]);
+    assert_eq!(versions(&Submission::from_path(made.path())), expected);
+    let archived = |name: &str| {
+        let files = contents(made.path(), "lab");
+        let files: Vec<(&str, &[u8])> =
+            files.iter().map(|(path, bytes)| (path.as_str(), &bytes[..])).collect();
+        let bytes = if name == "ana.zip" { zip(&files) } else { gzip(&tar(&files)) };
+        let mut submission = Submission::from_path(&class.add(name, &bytes));
+        submission.find_time_inside(&list());
+        submission
+    };
+    assert_eq!(versions(&archived("ana.zip")), expected);
+    git(made.path(), &["gc", "-q"]);
+    let mut packed = archived("ana.tar.gz");
+    assert_eq!(versions(&packed), expected);
+    let time = packed.submitted_at.expect("the commit has a time");
+    assert_eq!(time.to_string(), "2026-10-09T12:00:00Z");
+    // Dates that a student can set do not compete with the platform's time.
+    packed.set_time(time, TimeSource::List);
+    assert_eq!(versions(&packed), None);
+    // The date of a commit says nothing about files that were changed afterwards.
+    made.add(ELECTION, b"not committed");
+    assert_eq!(archived("ana.zip").submitted(), None);
 }
 
 pub(crate) fn reads_bare_repositories() {

@@ -9,6 +9,7 @@ mod sandbox;
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
         repository::the_last_commit_counts,
+        repository::earlier_commits_are_read_from_folders_and_archives,
         repository::reads_bare_repositories,
         repository::repository_configuration_never_runs_programs,
         repository::a_history_in_another_folder_is_not_read,

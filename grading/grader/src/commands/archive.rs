@@ -3,11 +3,12 @@
 //! The file is an ordinary `.tar.gz`. `grades/` contains the unmodified grades folder, and `kit/` the course tree that
 //! was used for grading. The tree includes the solution, so the archive is for instructors only.
 
-use crate::cli::{ArchiveArguments, RehearseArguments};
-use crate::commands::diff;
+use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
+use crate::commands::{class, diff};
+use crate::delivery::cli::MachinesArguments;
 use crate::grades::decisions;
-use crate::grades::gradebook::{Gradebook, PEOPLE, RUBRIC};
+use crate::grades::gradebook::{Gradebook, PEOPLE, RUBRIC, Row};
 use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::naming;
@@ -19,6 +20,7 @@ use flate2::write::GzEncoder;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::targets::Workspace;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
@@ -89,6 +91,26 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
         ));
     }
     let new = Store::create(&arguments.out)?;
+    // The grades as they were written: today's rules may make others of the same results.
+    let mut before = summary::load_previous(&old)?;
+    if before.is_empty() {
+        before = Gradebook::load(&old)?.rows;
+    }
+    let mut after = match &arguments.class {
+        Some(submissions) => rehearse_run(&old, &new, submissions, arguments)?,
+        None => rehearse_stored(&old, &new, arguments)?,
+    }
+    .rows;
+    if !arguments.part.is_empty() {
+        before.iter_mut().chain(&mut after).for_each(|row| row.keep_parts(&arguments.part));
+    }
+    let (text, falls) = diff::changes(&before, &after);
+    say!("\nCompared with {}:\n{text}", class.display());
+    Ok(ExitCode::from(u8::from(falls)))
+}
+
+/// Grades the stored files again, with the times that were stored for them.
+fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> Result<Gradebook, CliError> {
     // Only the kit should differ from the original run.
     for name in [PEOPLE, RUBRIC, people::ADJUSTMENTS, decisions::FILE] {
         let file = naming::find_file(&old.path, name).map_err(CliError::usage)?;
@@ -96,19 +118,60 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
             new.write(&new.path.join(name), &bytes)?;
         }
     }
-    let options = Options {
-        parts: arguments.part.clone(),
-        jobs: arguments.jobs,
-        sandbox: arguments.sandbox,
-        ..Options::default()
-    };
-    let book = Regrade::load(&old, &old.students()?)?.grade(&new, options)?;
-    summary::report(&new, &book);
-    let mut before = Gradebook::load(&old)?;
-    if !arguments.part.is_empty() {
-        before.rows.iter_mut().for_each(|row| row.keep_parts(&arguments.part));
+    let students = old.students()?;
+    for student in &students {
+        new.save_attempts(&student.id, &old.attempts(&student.id)?)?;
     }
-    let (text, falls) = diff::changes(&before.rows, &book.rows);
-    say!("\nCompared with {}:\n{text}", class.display());
-    Ok(ExitCode::from(u8::from(falls)))
+    let (parts, jobs, sandbox) = (arguments.part.clone(), arguments.jobs, arguments.sandbox);
+    let book = Regrade::load(old, &students)?.grade(new, Options { parts, jobs, sandbox, solved: None })?;
+    summary::report(new, &book);
+    let lacks_time = |row: &Row| {
+        let mut parts = row.student.parts.keys();
+        parts.any(|part| book.rubric.deadlines.contains_key(part) && !row.member.timing.contains_key(part))
+    };
+    if book.rows.iter().any(lacks_time) {
+        say!(
+            "\nThese grades do not record when the work was handed in. To also see the effect of earlier commits, \
+             extensions and missing times, add --class with the folder of the submissions."
+        );
+    }
+    Ok(book)
+}
+
+/// Runs `cargo grade run` on a copy of the grades, for the parts that have been graded.
+fn rehearse_run(
+    old: &Store,
+    new: &Store,
+    submissions: &Path,
+    arguments: &RehearseArguments,
+) -> Result<Gradebook, CliError> {
+    let copy = files::paths_below(&old.path).and_then(|paths| files::read(&old.path, paths));
+    copy.and_then(|copy| files::mirror(&copy, &new.path)).map_err(CliError::failed)?;
+    let is_meant =
+        |part: &String| arguments.part.is_empty() || arguments.part.iter().any(|name| part.starts_with(name));
+    let graded =
+        old.students()?.into_iter().flat_map(|student| student.parts).filter(|(part, _)| is_meant(part));
+    let is_secret: BTreeMap<String, bool> =
+        graded.map(|(part, result)| (part, result.terms.seeds.secret)).collect();
+    for is_final in [false, true] {
+        let part: Vec<String> =
+            is_secret.keys().filter(|part| is_secret[*part] == is_final).cloned().collect();
+        if !part.is_empty() {
+            class::main(&RunArguments {
+                class: submissions.to_owned(),
+                out: new.path.clone(),
+                part,
+                people: None,
+                times: None,
+                rubric: None,
+                sandbox: arguments.sandbox,
+                solved: None,
+                is_final,
+                dry_run: false,
+                jobs: arguments.jobs,
+                machines: MachinesArguments::default(),
+            })?;
+        }
+    }
+    Gradebook::load(new)
 }

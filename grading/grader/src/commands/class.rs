@@ -10,7 +10,7 @@ use crate::grades::record::Student;
 use crate::grades::store::Store;
 use crate::intake::{self, ClassContents};
 use crate::naming;
-use crate::people::{self, ClassList, MatchedClass, Rubric};
+use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
 use crate::runner::kit::Kit;
 use crate::runner::original_tests::OriginalTests;
 use crate::runner::prepared::KitArtifacts;
@@ -25,9 +25,24 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Names of a class's optional files: the class list and the rubric.
+/// Names of a class's optional files.
 const CLASS_LIST: &str = "class.csv";
 const RUBRIC: &str = "rubric.toml";
+const TIMES: &str = "times.csv";
+
+/// The paths of the class list and the list of times.
+struct Lists {
+    people: Option<PathBuf>,
+    times: Option<PathBuf>,
+}
+
+impl Lists {
+    fn load(&self, rubric: &Rubric) -> Result<(Option<ClassList>, Option<Times>), CliError> {
+        let people = self.people.as_ref().map(|path| ClassList::load_for(path, rubric)).transpose();
+        let times = self.times.as_ref().map(|path| Times::load(path, &rubric.time_zone())).transpose();
+        Ok((people.map_err(CliError::usage)?, times.map_err(CliError::usage)?))
+    }
+}
 
 /// Runs `run`.
 ///
@@ -37,8 +52,9 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
     let mut found = intake::find(&arguments.class).map_err(CliError::usage)?;
     let list = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
-    // Reports errors in the class list before anything is built.
-    list.as_deref().map(ClassList::load).transpose().map_err(CliError::usage)?;
+    // Unlike the class list, times belong to one download, so they are not looked for in the grades folder.
+    let times = naming::find_file(&arguments.class, TIMES).map_err(CliError::usage)?;
+    let files = Lists { people: list, times: arguments.times.clone().or(times) };
     let store = Store::planned(&arguments.out)?;
     if !arguments.dry_run {
         Store::create(&arguments.out)?;
@@ -62,13 +78,17 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
         None => Ok(store.read_json(gradebook::RUBRIC)?.unwrap_or_default()),
     };
-    // Reports errors in the rubric before the kit is built, which takes minutes.
+    // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
     let mut tests = KitArtifacts::tests_in_handouts(&kit);
     OriginalTests::from_results(&graded).restore(&mut tests);
     let planned = read(&tests)?;
+    files.load(&planned)?;
     if arguments.dry_run {
-        options.check(&kit)?;
-        return dry_run(&mut found, list.as_deref(), &planned, &kit);
+        let (parts, _) = options.check(&kit)?;
+        let (_, linked) = match_submissions(&mut found, &files, &planned, &kit)?;
+        // By this point, every check that could abort a real run has passed.
+        dry_run::print(&found, &linked, &kit.list, &planned, &parts);
+        return Ok(ExitCode::SUCCESS);
     }
     let mut ready = PreparedKit::new(kit, options)?;
     ready.restrict_tests(&graded);
@@ -79,7 +99,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         true => SeedsByPart::secret(&ready.kit, &store, count)?,
         false => SeedsByPart::public(&ready.kit, count),
     };
-    let (list, linked) = match_submissions(&mut found, list.as_deref(), &rubric)?;
+    let (list, linked) = match_submissions(&mut found, &files, &rubric, &ready.kit)?;
     if let Some(list) = list {
         rubric.semicolons = list.semicolons;
     }
@@ -90,25 +110,12 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints who submitted what, and the rubric's rules. By this point, every check that could abort a real run has
-/// passed.
-fn dry_run(
-    found: &mut ClassContents,
-    list: Option<&Path>,
-    rubric: &Rubric,
-    kit: &Kit,
-) -> Result<ExitCode, CliError> {
-    let (_, linked) = match_submissions(found, list, rubric)?;
-    say!("{}", dry_run::table(found, &linked, &kit.list).trim_end());
-    dry_run::rules(rubric).iter().for_each(|rule| say!("{rule}"));
-    Ok(ExitCode::SUCCESS)
-}
-
 /// Matches submissions to students, and prints notes about anything unusual in the class.
 fn match_submissions(
     found: &mut ClassContents,
-    list: Option<&Path>,
+    files: &Lists,
     rubric: &Rubric,
+    kit: &Kit,
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
     rubric.notes.iter().for_each(|note| note!("{note}"));
     let zone = rubric.time_zone();
@@ -119,11 +126,18 @@ fn match_submissions(
              set the course's time zone, add a line such as `zone = \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
-    let list = list.map(|path| ClassList::load_with_teams(path, rubric.teams.as_deref()));
-    let list = list.transpose().map_err(CliError::usage)?;
+    let (list, times) = files.load(rubric)?;
+    if let Some(times) = times {
+        let owners = people::link(list.as_ref(), &found.submissions);
+        found.notes.extend(times.apply(&mut found.submissions, &owners));
+    }
+    if !rubric.deadlines.is_empty() {
+        found.submissions.iter_mut().for_each(|submission| submission.find_time_inside(&kit.list));
+    }
+    // The times decide which of a team's submissions counts.
     let linked = people::link(list.as_ref(), &found.submissions);
-    let notes = found.notes.iter().chain(list.iter().flat_map(|list| &list.notes)).chain(&linked.notes);
-    notes.for_each(|note| note!("{note}"));
+    let about_list = list.iter().flat_map(|list| list.notes.iter().chain(&list.deadline_notes));
+    found.notes.iter().chain(about_list).chain(&linked.notes).for_each(|note| note!("{note}"));
     Ok((list, linked))
 }
 

@@ -1,25 +1,65 @@
-//! `cargo grade run --dry-run`: lists who submitted what, without building or grading anything.
+//! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading anything.
 
 use crate::delivery::text::single_line as one_line;
-use crate::intake::{self, ClassContents, Submission};
-use crate::people::{MatchedClass, MatchedStudent, Person, Rubric};
+use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::member::{Member, Timing, with_unlisted};
+use crate::grades::record::lab;
+use crate::intake::{self, ClassContents, History, Platform, Submission};
+use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late, format_time};
 use jiff::Timestamp;
 use labs::student_files::StudentFiles;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use unicode_width::UnicodeWidthStr;
 
+/// Prints the submissions, the rules, and what is doubtful about the times. `parts` are those that would be graded.
+pub fn print(
+    found: &ClassContents,
+    linked: &MatchedClass,
+    list: &StudentFiles,
+    rubric: &Rubric,
+    parts: &[String],
+) {
+    say!("{}", table_with_deadlines(found, linked, list, rubric, parts).trim_end());
+    rules(rubric).iter().for_each(|rule| say!("{rule}"));
+    let row = |student: MatchedStudent| {
+        let submission =
+            found.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref())?;
+        let mut member = Member { id: student.person.id.clone(), ..Member::default() };
+        parts.iter().for_each(|part| member.record_submission(part, &student.person, submission, rubric));
+        Some(Row { member, ..Row::default() })
+    };
+    let rows = with_unlisted(linked, &found.submissions).into_iter().filter_map(row).collect();
+    let book = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
+    book.time_notes().iter().for_each(|note| note!("{note}"));
+}
+
 /// Returns one line for each student, and one for each submission that matches no student.
 pub fn table(found: &ClassContents, linked: &MatchedClass, list: &StudentFiles) -> String {
-    let unmatched = linked.unmatched.iter().map(|id| MatchedStudent {
-        person: Person { id: "?".to_owned(), ..Person::default() },
-        submission: Some(id.clone()),
-    });
-    let all: Vec<MatchedStudent> = linked.people.iter().cloned().chain(unmatched).collect();
+    table_with_deadlines(found, linked, list, &Rubric::default(), &[])
+}
+
+/// Like [`table`], and says for each deadline of these parts how late each student is.
+pub fn table_with_deadlines(
+    found: &ClassContents,
+    linked: &MatchedClass,
+    list: &StudentFiles,
+    rubric: &Rubric,
+    parts: &[String],
+) -> String {
+    let mut all = with_unlisted(linked, &found.submissions);
+    all[linked.people.len()..].iter_mut().for_each(|unlisted| unlisted.person.id = "?".to_owned());
     let who = |one: &MatchedStudent| one_line(format!("{}  {}", one.person.id, one.person.name).trim_end());
     let widest = all.iter().map(|one| who(one).width()).max().unwrap_or(0);
     let line = |one: &MatchedStudent| {
         let submission = found.submissions.iter().find(|other| Some(&other.id) == one.submission.as_ref());
-        let what = submission.map_or_else(|| "nothing".to_owned(), |submission| describe(submission, list));
+        let what = submission.map_or_else(
+            || "nothing".to_owned(),
+            |submission| {
+                describe(submission, list, rubric)
+                    + &describe_deadlines(&one.person, submission, list, rubric, parts)
+            },
+        );
         let who = who(one);
         format!("{who}{}  {what}\n", " ".repeat(widest - who.width()))
     };
@@ -38,17 +78,21 @@ pub fn rules(rubric: &Rubric) -> Vec<String> {
         format!("deadline of {}: {time}", parts.join(", "))
     };
     let late = rubric.late.map(|rule| format!("late: {}", String::from(rule)));
+    let grace =
+        (!rubric.grace.is_zero()).then(|| format!("grace period after each deadline: {:#}", rubric.grace));
     let days = rubric.late_days.map(|days| format!("late days per term: {days}"));
     let teams = rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}"));
     let seeds = rubric.seeds.map(|seeds| format!("seeds per test: {seeds}"));
-    parts.into_iter().map(deadline).chain(late).chain(days).chain(teams).chain(seeds).collect()
+    parts.into_iter().map(deadline).chain(grace).chain(late).chain(days).chain(teams).chain(seeds).collect()
 }
 
 /// Describes a submission: its name, time and contents.
-fn describe(submission: &Submission, list: &StudentFiles) -> String {
+fn describe(submission: &Submission, list: &StudentFiles, rubric: &Rubric) -> String {
     let taken = intake::extract(submission, list);
     let name = submission.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let time = submission.submitted_at.map(|time| format!(", {}", time.strftime("%Y-%m-%d %H:%M UTC")));
+    let time = submission.submitted().map(|submitted| {
+        format!(", {} by {}", format_time(&rubric.time_zone(), submitted.time), submitted.source)
+    });
     let late = if submission.marked_late { ", late" } else { "" };
     let files = match (&taken.review_reason, taken.files.len()) {
         (Some(why), _) => format!("held: {why}"),
@@ -56,4 +100,55 @@ fn describe(submission: &Submission, list: &StudentFiles) -> String {
         (None, count) => format!("{count} files"),
     };
     one_line(&format!("{}  ({name}{}{late}): {files}", submission.id, time.unwrap_or_default()))
+}
+
+/// Describes when these parts were due for a person, and how late the submission is.
+fn describe_deadlines(
+    person: &Person,
+    submission: &Submission,
+    list: &StudentFiles,
+    rubric: &Rubric,
+    parts: &[String],
+) -> String {
+    let mut groups: BTreeMap<(Timestamp, Timestamp), Vec<&str>> = BTreeMap::new();
+    for part in parts {
+        if let Some(Timing { deadline, due, .. }) = Timing::new(rubric, part, person, None) {
+            groups.entry((due, deadline)).or_default().push(part);
+        }
+    }
+    let (zone, history) = (rubric.time_zone(), OnceCell::new());
+    // The files of the last commit before a deadline.
+    let on_time = |due| {
+        let history = history.get_or_init(|| History::of(submission, list)).as_ref()?;
+        let last = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
+        Some((history.files(last.commit.as_ref()?, list)?.files, format_time(&zone, last.time)))
+    };
+    let mut text = String::new();
+    for ((due, deadline), group) in &groups {
+        let is_whole =
+            |name: &str| parts.iter().all(|part| lab(part) != name || group.contains(&part.as_str()));
+        let mut names: Vec<&str> =
+            group.iter().map(|part| if is_whole(lab(part)) { lab(part) } else { part }).collect();
+        names.dedup();
+        let names = if group.len() == parts.len() { String::new() } else { names.join(", ") + " " };
+        let extended = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
+        let verdict = match submission.submitted_at.map(|time| days_late(&zone, *due, time)) {
+            None if submission.marked_late => "late by an unknown time".to_owned(),
+            None if submission.platform == Platform::Canvas => "on time according to Canvas".to_owned(),
+            None => "no time known".to_owned(),
+            Some(0) => "on time".to_owned(),
+            Some(days) => {
+                let late = format!("{days} day{} late", if days == 1 { "" } else { "s" });
+                match on_time(*due) {
+                    Some((files, time)) if files == intake::extract(submission, list).files => {
+                        format!("on time, unchanged since the commit of {time}")
+                    }
+                    Some((_, time)) => format!("{late}, unless the commit of {time} earns as much"),
+                    None => late,
+                }
+            }
+        };
+        text += &format!("; {names}due {}{extended}: {verdict}", format_time(&zone, *due));
+    }
+    text + &person.late_days.map(|days| format!("; {days} late days for the term")).unwrap_or_default()
 }

@@ -33,27 +33,21 @@ impl Regrade {
     pub fn load(store: &Store, students: &[Student]) -> Result<Regrade, CliError> {
         let mut again = Regrade { graded: students.to_vec(), ..Regrade::default() };
         for student in students {
-            let mut times: BTreeMap<(&String, &Vec<String>), Vec<String>> = BTreeMap::new();
             for (part, result) in &student.parts {
                 again.seeds.push((part.clone(), result.terms.seeds));
                 again.solved = again.solved.max(result.terms.solved.clone());
-                times.entry((&result.files, &result.notes)).or_default().push(part.clone());
             }
-            for ((hash, notes), parts) in times {
-                let files = store.load_files(hash)?;
-                // If a submission was held because a file could not be read, its notes contain the reason. The stored
-                // copy still lacks that file.
-                let first = student.parts[&parts[0]].results.first();
-                let why = first.and_then(|result| result.reason.clone());
-                let held = why.filter(|why| files.is_empty() || notes.contains(why));
-                let handed = SubmittedFiles {
-                    id: student.id.clone(),
-                    files,
-                    notes: notes.clone(),
-                    held,
-                    ..SubmittedFiles::default()
-                };
-                again.work.push(Work::Stored(handed, parts));
+            again.work.extend(
+                versions(store, student)?.into_iter().map(|(files, parts)| Work::Stored(files, parts)),
+            );
+            for mut attempt in store.attempts(&student.id)? {
+                // The results of the newest files apply to every attempt that has them.
+                attempt
+                    .results
+                    .parts
+                    .retain(|part, old| student.parts.get(part).is_some_and(|new| new.files != old.files));
+                let earlier = versions(store, &attempt.results)?.into_iter();
+                again.work.extend(earlier.map(|(files, parts)| Work::Earlier(files, parts)));
             }
         }
         Ok(again)
@@ -85,4 +79,16 @@ impl Regrade {
         ready.allowance = CourseLimits::from_rubric(&to.read_json(RUBRIC)?.unwrap_or_default());
         ready.grade(to, SeedsByPart::reuse(self.seeds), &self.work)
     }
+}
+
+/// Returns each set of files that these results are for, with its parts.
+fn versions(store: &Store, student: &Student) -> Result<Vec<(SubmittedFiles, Vec<String>)>, CliError> {
+    let mut versions: BTreeMap<(&String, &Vec<String>), Vec<String>> = BTreeMap::new();
+    for (part, result) in &student.parts {
+        versions.entry((&result.files, &result.notes)).or_default().push(part.clone());
+    }
+    let load = |parts: Vec<String>| {
+        Ok((SubmittedFiles::from_stored(store, &student.id, &student.parts[&parts[0]])?, parts))
+    };
+    versions.into_values().map(load).collect()
 }

@@ -3,6 +3,7 @@
 use crate::cli::SettleArguments;
 use crate::commands::regrade::Regrade;
 use crate::grades::decisions::{Decision, Decisions, Verdict};
+use crate::grades::gradebook::Row;
 use crate::grades::record::{PartResult, Status, Student};
 use crate::grades::store::Store;
 use crate::runner::session::Options;
@@ -22,7 +23,15 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let (mut students, mut parts) = (Vec::new(), BTreeSet::new());
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
-        let open = record_decision(&store, &student, arguments)?;
+        // The decision is about the files that the grades show, which may be those of an earlier attempt.
+        let (mut shown, attempts) = (student.clone(), store.attempts(id)?);
+        for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
+            let counts = |row: &Row| row.student.parts.get(part).is_some_and(|own| own.files == result.files);
+            if rows.iter().any(counts) && result.results.iter().any(|test| test.status == Status::NotGraded) {
+                shown.parts.insert(part.clone(), result.clone());
+            }
+        }
+        let open = record_decision(&store, &shown, arguments)?;
         if !open.is_empty() {
             students.push(student);
             parts.extend(open);

@@ -64,9 +64,9 @@ pub struct BundleArguments {
     /// Grade only this part, for example lab2b, or lab2 for all its parts. Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
-    /// Number of seeds per test. Students run the same seeds.
-    #[arg(long, value_name = "N", default_value = "10", value_parser = value_parser!(u64).range(1..=100_000))]
-    pub seeds: u64,
+    /// Number of seeds per test. Students run the same seeds [default: as in the rubric, or 10].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=100_000))]
+    pub seeds: Option<u64>,
     /// The first seed to use.
     #[arg(long, value_name = "SEED", default_value = "0", value_parser = value_parser!(u64).range(..=1 << 52))]
     pub first_seed: u64,
@@ -188,7 +188,7 @@ pub struct GradebookArguments {
     /// The column that receives the points for a lab, a part, or the `total` [default: matched by title]. Repeatable.
     #[arg(long, value_name = "PART=COLUMN")]
     pub column: Vec<String>,
-    /// Enter zero for students who submitted nothing [default: leave their cells unchanged].
+    /// Enter zero for each lab that a student has not handed in [default: leave their cells unchanged].
     #[arg(long)]
     pub nothing_is_zero: bool,
     /// Output file [default: next to the exported file].

@@ -33,6 +33,7 @@ pub(super) fn main(
         out: grades.clone(),
         part: vec![part.to_owned()],
         people: None,
+        times: None,
         rubric: None,
         sandbox: None,
         solved: None,

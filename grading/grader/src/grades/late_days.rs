@@ -1,17 +1,14 @@
 //! Calculates late penalties: the term's free late days are spent first, and then the course's late rule applies.
 //!
-//! - Free days are spent in deadline order, in whole days. Students do not have to request them, and grading a later
-//!   lab never changes an earlier grade.
+//! - Free days are spent in the order of the course's deadlines, in whole days. Students do not have to request them.
 //! - Parts with the same deadline are submitted together as one lab, so they share the late days they use.
 
+use crate::grades::member::Member;
 use crate::grades::record::{Points, Student, lab};
-use crate::people::{Lateness, Rubric};
-use jiff::{SignedDuration, Timestamp};
+use crate::people::Rubric;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// Seconds per day.
-const SECONDS_PER_DAY: i64 = 86_400;
 
 /// A student's late-day balance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,51 +21,44 @@ pub struct LateDays {
     pub used: BTreeMap<String, u64>,
 }
 
-/// The parts that a student submitted late.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LateParts<'a> {
-    /// The delay in seconds, if known.
-    pub(crate) delays: &'a BTreeMap<String, Option<i64>>,
-    /// The deadlines.
-    pub(crate) due: &'a BTreeMap<String, Timestamp>,
+/// Groups parts by the course's deadline, in the order in which they get late days.
+pub(super) fn by_deadline<'a>(
+    parts: impl Iterator<Item = &'a String>,
+    member: &Member,
+    rubric: &Rubric,
+) -> Vec<Vec<&'a String>> {
+    // Parts with an unknown deadline come last, grouped by lab.
+    let mut groups: BTreeMap<(Timestamp, &str), Vec<&String>> = BTreeMap::new();
+    for part in parts {
+        let key = member
+            .course_deadline(part, rubric)
+            .map_or((Timestamp::MAX, lab(part)), |deadline| (deadline, ""));
+        groups.entry(key).or_default().push(part);
+    }
+    groups.into_values().collect()
 }
 
-/// Calculates a student's late days; `None` if the course has no late-day budget.
-pub(crate) fn balance(late: LateParts<'_>, rubric: &Rubric) -> Option<LateDays> {
-    let all = rubric.late_days?;
+/// Calculates a student's late days; `None` if the student has no late-day budget.
+pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
+    let all = member.budget(rubric)?;
     let mut account = LateDays { all, left: all, used: BTreeMap::new() };
-    // Parts with an unknown deadline come last, grouped by lab.
-    type Due<'a> = (bool, Option<Timestamp>, &'a str);
-    let mut by_deadline: BTreeMap<Due<'_>, Vec<(&String, u64)>> = BTreeMap::new();
-    for (part, by) in late.delays {
-        let due = late.due.get(part).or_else(|| rubric.deadlines.get(part)).copied();
-        let days = by.map_or(0, days_rounded_up);
-        let lab = if due.is_none() { lab(part) } else { "" };
-        by_deadline.entry((due.is_none(), due, lab)).or_default().push((part, days));
-    }
-    for parts in by_deadline.into_values() {
-        let wanted = parts.iter().map(|(_, days)| *days).max().unwrap_or(0);
-        let used = wanted.min(account.left);
+    for parts in by_deadline(member.late.keys(), member, rubric) {
+        let days = |part: &String| member.days_late(part, rubric);
+        let used = parts.iter().map(|part| days(part)).max().unwrap_or(0).min(account.left);
         account.left -= used;
-        account.used.extend(parts.into_iter().map(|(part, days)| (part.clone(), days.min(used))));
+        account.used.extend(parts.into_iter().map(|part| (part.clone(), days(part).min(used))));
     }
     Some(account)
 }
 
-/// Rounds up to whole days.
-fn days_rounded_up(seconds: i64) -> u64 {
-    u64::try_from((seconds + SECONDS_PER_DAY - 1) / SECONDS_PER_DAY).unwrap_or(0)
-}
-
 /// Returns the late penalty for each part.
-pub(crate) fn penalties(late: LateParts<'_>, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
+pub(crate) fn penalties(member: &Member, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
     let Some(rule) = rubric.late else { return BTreeMap::new() };
-    let free = balance(late, rubric).unwrap_or_default().used;
-    let cost = |(part, by): (&String, &Option<i64>)| {
-        let free = free.get(part).map_or(0, |days| *days as i64 * SECONDS_PER_DAY);
-        let by = by.map(|by| SignedDuration::from_secs((by - free).max(0)));
+    let free = balance(member, rubric).unwrap_or_default().used;
+    let cost = |part: &String| {
+        let days = member.days_late(part, rubric) - free.get(part).unwrap_or(&0);
         let Points { points, most, .. } = student.points(part);
-        (part.clone(), points - rule.apply(points, most, Lateness { by }))
+        (part.clone(), points - rule.apply_days(points, most, days))
     };
-    late.delays.iter().map(cost).collect()
+    member.late.keys().map(cost).collect()
 }

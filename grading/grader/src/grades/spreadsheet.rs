@@ -54,7 +54,8 @@ pub(crate) fn csv(book: &Gradebook) -> Result<Vec<u8>, CliError> {
         if has_commas { number.replace('.', ",") } else { number }
     };
     let fault = |why: csv::Error| CliError::failed(format!("cannot write grades.csv: {why}"));
-    let account = book.rubric.late_days.map(|_| "late days left");
+    let has_budget = book.rubric.late_days.is_some() || book.rows.iter().any(|row| row.late_days.is_some());
+    let account = has_budget.then_some("late days left");
     let header = ["id"].into_iter().chain(columns.iter().map(|(name, _)| *name)).chain(labs.iter().copied());
     table
         .write_record(header.chain(["total", "not graded"]).chain(account).chain(["note"]))

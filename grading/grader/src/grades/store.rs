@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! students/alice.json    all results of one student
+//! attempts/alice.json    the results of versions that may count instead, because they were handed in earlier
 //! taken/HASH/            the student files of one submission, as they were graded
 //! grades.csv, grades.json, class.html, reports/alice.html    generated from the students' files
 //! ```

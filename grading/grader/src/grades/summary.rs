@@ -102,7 +102,7 @@ pub(crate) fn for_students(store: &Store, book: &Gradebook) -> Result<Vec<Row>, 
             !row.student.parts.get(&one.part).is_some_and(|result| is_secret(&one.part, result))
         });
         row.student.parts.retain(|part, result| !is_secret(part, result));
-        row.late = late_days::penalties(row.member.late_parts(), &row.student, &book.rubric);
+        row.late = late_days::penalties(&row.member, &row.student, &book.rubric);
     }
     Ok(rows)
 }
@@ -199,8 +199,9 @@ fn one_line(member: &Member) -> String {
     who.trim_end().replace(|letter: char| letter.is_control(), "\u{fffd}")
 }
 
-/// Warns about adjustments that match no student or part.
+/// Warns about adjustments that match no student or part, or take a grade out of its range.
 pub(crate) fn warn(book: &Gradebook) {
+    book.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
     for one in &book.unmatched {
         note!(
             "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown student or \
@@ -215,7 +216,7 @@ pub(crate) fn warn(book: &Gradebook) {
 /// Prints the grades table and the path to the grades file.
 pub fn report(store: &Store, book: &Gradebook) {
     say!("{}", table(book).trim_end_matches('\n'));
-    book.unpenalized_note().iter().for_each(|note| say!("\n{note}"));
+    book.time_notes().iter().for_each(|note| say!("\n{note}"));
     warn(book);
     say!("\nGrades written to {}.", store.path.join("grades.csv").display());
 }

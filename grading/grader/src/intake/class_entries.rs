@@ -3,7 +3,7 @@
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::folder::{Folder, Kind};
 use super::input::Input;
-use super::{Location, Piece, Platform, names, platforms, tar_archive};
+use super::{Location, Piece, names, platforms, tar_archive};
 use flate2::read::MultiGzDecoder;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader};
@@ -18,8 +18,9 @@ const SUBMISSION_MARKERS: [&str; 9] =
 /// The folder that holds an exam's vendored crates, next to the students' folders.
 pub(crate) const CRATES: &str = "crates";
 /// Course files that may be stored next to the submissions.
-const COURSE_FILES: [&str; 9] = [
+const COURSE_FILES: [&str; 10] = [
     "class.csv",
+    "times.csv",
     "rubric.toml",
     "adjustments.toml",
     "scores.csv",
@@ -112,8 +113,10 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
     let mut entries: BTreeMap<(String, bool), Vec<Piece>> = BTreeMap::new();
     for piece in pieces {
         let (way, _) = names::split_path(&piece.name);
-        let is_skipped = |part: &String| ["__MACOSX", "target", ".git", ".DS_Store"].contains(&part.as_str());
-        if piece.name.ends_with(['/', '\\']) || way.iter().any(is_skipped) {
+        let is_skipped = |part: &String| ["__MACOSX", "target", ".DS_Store"].contains(&part.as_str());
+        // A history further down is a student's.
+        let is_history = way.first().is_some_and(|top| top == ".git");
+        if piece.name.ends_with(['/', '\\']) || is_history || way.iter().any(is_skipped) {
             continue;
         }
         match &way[..] {
@@ -132,7 +135,7 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
 /// Returns whether these entries are the work of one student, not a class.
 pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
     let is_source = |entry: &&Entry| {
-        let is_plain = || platforms::parse(&entry.name, false).platform == Platform::Plain;
+        let is_plain = || platforms::parse(&entry.name, false).is_plain();
         !entry.is_folder && entry.name.to_lowercase().ends_with(".rs") && is_plain()
     };
     let is_student = |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();

@@ -1,5 +1,6 @@
 //! Collects all candidate student files in a submission and enforces the size limits.
 
+use super::archived_git::ArchivedGit;
 use super::archives;
 use super::input::Input;
 use super::names;
@@ -60,6 +61,8 @@ pub(super) struct Collector {
     pub(super) read_errors: Vec<String>,
     /// The piece that is being read.
     pub(super) piece_number: usize,
+    /// Set if the history of a repository inside the submission is wanted.
+    pub(super) git: Option<ArchivedGit>,
     entries: usize,
     unpacked: u64,
     unpack: Unpack,
@@ -75,6 +78,7 @@ pub(super) enum Handling {
     Nothing,
     Source,
     Archive,
+    History,
 }
 
 impl Collector {
@@ -88,6 +92,7 @@ impl Collector {
             notes: Vec::new(),
             read_errors: Vec::new(),
             piece_number: 0,
+            git: None,
             entries: 0,
             unpacked: 0,
             unpack,
@@ -118,6 +123,9 @@ impl Collector {
         self.entries += 1;
         let (way, leads_out) = names::split_path(path);
         let Some(name) = way.last() else { return Handling::Nothing };
+        if !path.ends_with(['/', '\\']) && self.git.as_mut().is_some_and(|git| git.wants(&way)) {
+            return Handling::History;
+        }
         if way.iter().any(|part| SKIPPED_FOLDERS.contains(&part.to_lowercase().as_str()))
             || path.ends_with(['/', '\\'])
         {
@@ -142,7 +150,7 @@ impl Collector {
     pub(super) fn should_enter(&mut self, path: &str) -> bool {
         self.entries += 1;
         let name = path.rsplit('/').next().unwrap_or(path);
-        !SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
+        (name == ".git" && self.git.is_some()) || !SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
     }
 
     /// Returns whether the limit on visited files has been reached.
@@ -161,6 +169,8 @@ impl Collector {
         match want {
             Handling::Nothing => {}
             Handling::Source => self.read_source(path, reader),
+            // A history that is incomplete cannot be opened, which leaves the submission without a time.
+            Handling::History => drop(self.git.as_mut().map(|git| git.copy(path, reader))),
             Handling::Archive => {
                 let most = if inside == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
                 match Input::copy_of(reader, most) {

@@ -5,7 +5,7 @@ use super::class_entries::{self, Entry, is_auxiliary};
 use super::input::Input;
 use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
-use super::{Location, Piece, Platform, Submission, folder, gradescope, repository};
+use super::{Location, Piece, Platform, Submission, TimeSource, folder, gradescope, repository};
 use crate::naming::normalize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -72,6 +72,7 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
             (submission.platform.uses_commits(), &submission.pieces[..])
         {
             submission.submitted_at = repository::last_commit_time(path);
+            submission.time_source = TimeSource::Commit;
         }
         submissions.push(submission);
     }
@@ -134,6 +135,7 @@ fn is_metadata(entry: &Entry) -> bool {
 fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
     let (name, option) = match entry.name.to_ascii_lowercase().as_str() {
         "class.csv" => ("class.csv", "--people"),
+        "times.csv" => ("times.csv", "--times"),
         "rubric.toml" => ("rubric.toml", "--rubric"),
         "adjustments.toml" => {
             let name = names::display_name(&entry.name);
@@ -157,7 +159,7 @@ fn by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedNa
             continue;
         }
         let mut named = platforms::parse(&entry.name, entry.is_folder);
-        if named.platform == Platform::Plain && !entry.is_folder && !is_archive(&entry) {
+        if named.is_plain() && !entry.is_folder && !is_archive(&entry) {
             notes.push(format!("{} is not a submission.", names::display_name(&entry.name)));
             continue;
         }
@@ -199,9 +201,17 @@ fn latest_submission(class: &Path, mut all: Vec<(ParsedName, Entry)>, notes: &mu
     let (counting, earlier): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|(named, entry)| together(named) || entry.name == last_name);
     if !earlier.is_empty() {
+        let is_known = |(named, _): &(ParsedName, Entry)| {
+            named.handed_in.is_some_and(|time| Some(time) < last.handed_in) || named.number < last.number
+        };
+        let doubt = if earlier.iter().all(is_known) {
+            ""
+        } else {
+            " That is judged by the files' dates and names, so delete the others if it is wrong."
+        };
         let earlier = earlier.iter().map(|(_, entry)| names::display_name(&entry.name)).collect();
         notes.push(format!(
-            "{} was used because it is newer than {}.",
+            "{} was used because it is newer than {}.{doubt}",
             names::display_name(&last_name),
             names::list(&earlier)
         ));
@@ -226,6 +236,7 @@ fn latest_submission(class: &Path, mut all: Vec<(ParsedName, Entry)>, notes: &mu
         path,
         submitters: vec![last.who],
         submitted_at: last.handed_in,
+        time_source: TimeSource::Platform,
         marked_late: last.late,
         number,
         may_be_forged: last.may_be_forged,

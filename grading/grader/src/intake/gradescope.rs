@@ -3,7 +3,9 @@
 //! Only three kinds of lines matter, so there is no need for a YAML parser.
 
 use super::Identity;
+use crate::dates::{self, Written};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use std::collections::BTreeMap;
 
 /// The name of the file.
@@ -80,6 +82,8 @@ fn unquote(value: &str) -> String {
 /// Parses a time such as `2026-10-01 21:59:00.123456000 Z`. The time zone defaults to UTC.
 fn parse_time(value: &str) -> Option<Timestamp> {
     let words: Vec<&str> = value.split_whitespace().filter(|word| !word.starts_with(['&', '!'])).collect();
-    let [date, time, zone @ ..] = &words[..] else { return value.parse().ok() };
-    format!("{date}T{time}{}", zone.first().unwrap_or(&"Z")).parse().ok()
+    match dates::parse(&words.join(" "), &TimeZone::UTC).ok()? {
+        Written::Local(time) | Written::Exact(time) => Some(time),
+        Written::Day(_) => None,
+    }
 }

@@ -19,6 +19,7 @@
 //!
 //! This module never assigns points. Submissions that cannot be read are held for review.
 
+mod archived_git;
 mod archives;
 mod choose;
 mod class_entries;
@@ -26,6 +27,7 @@ mod collect;
 mod find;
 mod folder;
 mod gradescope;
+mod history;
 mod input;
 mod names;
 mod platforms;
@@ -37,12 +39,14 @@ mod zip_archive;
 
 pub(crate) use class_entries::CRATES;
 pub use find::{ClassContents, find};
+pub use history::History;
 
 use input::Input;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use labs::files::Files;
 use labs::student_files::StudentFiles;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -60,6 +64,8 @@ pub struct Submission {
     /// The time of submission, if the platform reports it. For a repository: the time of the last commit, according to
     /// the student's clock.
     pub submitted_at: Option<Timestamp>,
+    /// Where that time comes from.
+    time_source: TimeSource,
     /// Whether the platform's file name marks it as late. Only Canvas does this.
     pub marked_late: bool,
     /// The platform's number for the last submitted file, if any. Later submissions have higher numbers.
@@ -72,6 +78,40 @@ pub struct Submission {
     platform_name: String,
     /// The files and folders, in submission order where known.
     pieces: Vec<Piece>,
+}
+
+/// Where the time of a submission comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TimeSource {
+    /// The platform's download.
+    Platform,
+    /// The instructor's list of times.
+    List,
+    /// The date of a commit, which students can set.
+    Commit,
+}
+
+impl std::fmt::Display for TimeSource {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        to.write_str(match self {
+            TimeSource::Platform => "platform's time",
+            TimeSource::List => "list of times",
+            TimeSource::Commit => "commit date",
+        })
+    }
+}
+
+/// When a version of a student's work was handed in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Submitted {
+    /// The time.
+    pub time: Timestamp,
+    /// Where it comes from.
+    pub source: TimeSource,
+    /// The ID of the commit, if it is an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
 }
 
 /// Everything that a platform reports about one person: names, logins, email addresses and numbers.
@@ -165,6 +205,7 @@ impl Submission {
             path: path.to_owned(),
             submitters: vec![Identity { identifiers: vec![name.to_owned()] }],
             submitted_at: repository::last_commit_time(path),
+            time_source: TimeSource::Commit,
             marked_late: false,
             number: 0,
             may_be_forged: false,
@@ -183,6 +224,16 @@ impl Submission {
     /// not accept feedback pages.
     pub fn feedback_path(&self) -> Option<String> {
         platforms::feedback_path(self.platform, &self.platform_name)
+    }
+
+    /// Returns when this was handed in, if that is known.
+    pub fn submitted(&self) -> Option<Submitted> {
+        Some(Submitted { time: self.submitted_at?, source: self.time_source, commit: None })
+    }
+
+    /// Replaces the time.
+    pub fn set_time(&mut self, time: Timestamp, source: TimeSource) {
+        (self.submitted_at, self.time_source) = (Some(time), source);
     }
 
     /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local times without a

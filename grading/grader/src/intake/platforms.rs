@@ -33,6 +33,7 @@ pub(super) struct ParsedName {
 /// | Moodle | `Alice Carrol_1234567_assignsubmission_file_raft.zip`, or a folder without the last part |
 /// | Blackboard | `Lab 2_alice_attempt_2026-10-01-23-59-00_raft.zip` |
 /// | Brightspace | `1234-56789 - Alice Carrol - Oct 1, 2026 1159 PM`, and ` - raft.zip` if it is a file |
+/// | Autolab | `alice@example.org_3_handin.zip`: address, version |
 /// | others | `alice`, `alice.zip`, `alice.git` |
 ///
 /// In every format the student's own file name comes last, so it could imitate another platform's format and contain
@@ -53,12 +54,19 @@ pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
         canvas_anonymous(name),
     ];
     let known = all.into_iter().flatten().max_by_key(|named| named.file.len());
-    known.or_else(canvas).unwrap_or_else(|| {
+    known.or_else(|| autolab(name, is_folder)).or_else(canvas).unwrap_or_else(|| {
         let word = names::strip_archive_extension(name);
         let word = if is_folder { word.strip_suffix(".git").unwrap_or(word) } else { word };
         let file = if is_folder { "" } else { name };
         parsed_name(Platform::Plain, word, &[word], file)
     })
+}
+
+impl ParsedName {
+    /// Whether no platform has written the name. Autolab's names differ from plain ones only by their version.
+    pub(super) fn is_plain(&self) -> bool {
+        self.platform == Platform::Plain && self.number == 0
+    }
 }
 
 fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> ParsedName {
@@ -78,6 +86,18 @@ fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> Par
 /// Interprets a platform's local time in this machine's time zone.
 fn local_timestamp(time: DateTime) -> Option<Timestamp> {
     Some(time.to_zoned_datetime(TimeZone::system()).ok()?.timestamp())
+}
+
+fn autolab(name: &str, is_folder: bool) -> Option<ParsedName> {
+    let (user, rest) = name.split_once('@')?;
+    let (domain, rest) = rest.split_once('_')?;
+    let (version, file) = rest.split_once('_').filter(|(version, _)| is_number(version))?;
+    let number = version.parse().ok()?;
+    let email = format!("{user}@{domain}");
+    Some(ParsedName {
+        number,
+        ..parsed_name(Platform::Plain, &email, &[&email], if is_folder { "" } else { file })
+    })
 }
 
 fn moodle(name: &str) -> Option<ParsedName> {

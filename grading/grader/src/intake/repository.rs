@@ -1,4 +1,4 @@
-//! Reads the files from a git repository's latest commit.
+//! Reads the files from a git repository's commits.
 //!
 //! Git reads the student's objects, but nothing else from the repository. It runs in a temporary repository that
 //! borrows those objects, so the student's configuration, hooks, filters and attributes have no effect, and git's
@@ -9,6 +9,7 @@
 
 use super::collect::{Anomaly, Collector, Handling};
 use super::folder::{Folder, Kind};
+use super::{Submitted, TimeSource};
 use jiff::Timestamp;
 use labs::student_files::StudentFiles;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -22,9 +23,9 @@ const MAX_GIT_FILE_BYTES: u64 = 4 * 1024 * 1024;
 const MAX_ALLOCATION: &str = "256m";
 
 /// A repository with a commit.
-struct Repository {
+pub(super) struct Repository {
     objects: PathBuf,
-    commit: String,
+    pub(super) commit: String,
     /// The temporary repository that borrows the objects.
     scratch: tempfile::TempDir,
 }
@@ -36,12 +37,7 @@ pub(super) fn is_repository(path: &Path) -> bool {
 
 /// Returns the time of the last commit, if there is one.
 pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
-    let repository = Repository::open(&git_dir(path)?).ok()?;
-    let commit = repository.output(&["cat-file", "commit", &repository.commit]).ok()?;
-    // `committer Alice <alice@example.org> 1790891940 +0200`
-    let committer = commit.lines().find_map(|line| line.strip_prefix("committer "))?;
-    let seconds = committer.rsplit(' ').nth(1)?.parse().ok()?;
-    Timestamp::from_second(seconds).ok()
+    Repository::at(path)?.last_commit_time()
 }
 
 /// Collects the files of the last commit. Returns `None` if this is not a repository or no commit can be read. In the
@@ -49,7 +45,7 @@ pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
 pub(super) fn collect(path: &Path, list: &StudentFiles, notes: &mut Vec<String>) -> Option<Collector> {
     let history = git_dir(path)?;
     let mut seen = super::unpack::collector(list);
-    match Repository::open(&history).and_then(|repository| repository.read(&mut seen)) {
+    match Repository::open(&history).and_then(|repository| repository.read(&repository.commit, &mut seen)) {
         Ok(()) => Some(seen),
         Err(why) => {
             notes.push(format!(
@@ -73,7 +69,12 @@ fn git_dir(path: &Path) -> Option<PathBuf> {
 }
 
 impl Repository {
-    fn open(history: &Path) -> Result<Repository, String> {
+    /// Opens the repository in a folder, if there is one with a commit.
+    pub(super) fn at(path: &Path) -> Option<Repository> {
+        Repository::open(&git_dir(path)?).ok()
+    }
+
+    pub(super) fn open(history: &Path) -> Result<Repository, String> {
         let folder = Folder::open(history).map_err(|why| why.to_string())?;
         let objects = folder.folder("objects").map_err(|why| why.to_string())?;
         check_self_contained(&objects)?;
@@ -88,6 +89,8 @@ impl Repository {
         std::fs::create_dir(ours.path().join("refs"))
             .and_then(|()| write("HEAD", "ref: refs/heads/none\n"))
             .and_then(|()| write("config", &settings))
+            // Without this list, git stops at the first commit whose parent has not been cloned.
+            .and_then(|()| write("shallow", &read_text(&folder, "shallow").unwrap_or_default()))
             .map_err(|why| format!("a temporary folder could not be written to: {why}"))?;
         let objects = std::path::absolute(history.join("objects")).map_err(|why| why.to_string())?;
         Ok(Repository { objects, commit, scratch: ours })
@@ -119,18 +122,32 @@ impl Repository {
         })
     }
 
-    /// Returns the first few kilobytes of git's output.
-    fn output(&self, arguments: &[&str]) -> Result<String, String> {
-        let mut running = self.start(arguments)?;
-        let mut text = Vec::new();
-        running.output().take(4096).read_to_end(&mut text).map_err(|why| why.to_string())?;
-        Ok(String::from_utf8_lossy(&text).into_owned())
+    pub(super) fn last_commit_time(&self) -> Option<Timestamp> {
+        Some(self.list_commits(&["--no-walk"]).first()?.time)
     }
 
-    /// Reads the files of the commit.
-    fn read(&self, seen: &mut Collector) -> Result<(), String> {
+    /// Returns the last commit and its ancestors, newest first.
+    pub(super) fn commits(&self, first_parent: bool) -> Vec<Submitted> {
+        self.list_commits(&["--max-count=10000", "--first-parent"][..1 + usize::from(first_parent)])
+    }
+
+    fn list_commits(&self, options: &[&str]) -> Vec<Submitted> {
+        let Ok(mut running) = self.start(&[&["rev-list", "--timestamp"], options, &[&self.commit]].concat())
+        else {
+            return Vec::new();
+        };
+        let commit = |line: String| {
+            let (seconds, id) = line.split_once(' ')?;
+            let time = Timestamp::from_second(seconds.parse().ok()?).ok()?;
+            Some(Submitted { time, source: TimeSource::Commit, commit: Some(parse_commit_id(id).ok()?) })
+        };
+        BufReader::new(running.output()).lines().map_while(Result::ok).filter_map(commit).collect()
+    }
+
+    /// Reads the files of a commit.
+    pub(super) fn read(&self, commit: &str, seen: &mut Collector) -> Result<(), String> {
         // With `-t`, git also lists folders, so a commit that contains only nested folders still hits the limit.
-        let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", &self.commit])?;
+        let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", commit])?;
         let mut lines = BufReader::new(listing.output());
         let (mut wanted, mut any) = (Vec::new(), false);
         while !seen.is_full() {

@@ -43,7 +43,9 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, inside: usize)
             names::display_name(path)
         )),
         None => match collector.classify(path, inside) {
-            Handling::Source => collector.read_source(path, &mut { input }),
+            want @ (Handling::Source | Handling::History) => {
+                collector.read(want, path, &mut { input }, inside)
+            }
             Handling::Archive | Handling::Nothing
                 if archives::extension_len(path).is_some() || path.is_empty() =>
             {

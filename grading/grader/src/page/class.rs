@@ -21,7 +21,8 @@ pub fn class(book: &Gradebook) -> String {
     students.dedup_by_key(|student| &student.id);
     let students = &students[..];
     let mut body = format!("<h1>Class overview: {} submissions</h1>\n", students.len());
-    body.push_str("<p class=\"soft\">This page contains no names.</p>\n");
+    body.push_str("<p class=\"soft\">This page contains no names. Its points are those of the tests, before late penalties and \
+        adjustments.</p>\n");
     for lab in labs(students.iter().copied()) {
         write_histogram(&mut body, students, lab);
     }

@@ -31,7 +31,7 @@ pub fn student(row: &Row, hides: bool) -> String {
     }
     let first = student.first_problem().map(|result| result.test.clone());
     for (name, part) in &student.parts {
-        let points = student.points(name);
+        let points = row.points(name);
         let _ = writeln!(
             body,
             "<h2>{name}: {}</h2>\n<table>\n<tr><th>test</th><th>result</th><th \

@@ -1,7 +1,8 @@
 //! `class.csv`: the class list.
 
 use super::columns::{self, Columns, Field};
-use super::{cells, roles, teams};
+use super::extensions::DeadlineColumns;
+use super::{Extension, Rubric, cells, roles, teams};
 use crate::naming::fuzzy_key;
 use csv::{ReaderBuilder, StringRecord};
 use std::collections::BTreeSet;
@@ -21,8 +22,12 @@ pub struct Person {
     /// The team that the person submits with. Empty if there is none, or if it is unclear which of several groups is
     /// the team.
     pub group: String,
-    /// The person's deadline extension, in days.
+    /// The person's extension for every lab, in days.
     pub extra_days: f64,
+    /// Extensions for single labs, in hours, or until a date.
+    pub extensions: Vec<Extension>,
+    /// The person's own number of late days for the term, instead of the course's.
+    pub late_days: Option<u64>,
     /// The person's other IDs and logins.
     pub other_ids: Vec<String>,
 }
@@ -34,6 +39,8 @@ pub struct ClassList {
     pub people: Vec<Person>,
     /// Notes about ambiguous or ignored entries.
     pub notes: Vec<String>,
+    /// What each column about deadlines is read as, or that it is not used.
+    pub deadline_notes: Vec<String>,
     /// Whether the course has specified which groups are teams.
     pub teams_known: bool,
     /// Whether cells are separated by semicolons, as in locales with decimal commas.
@@ -64,10 +71,19 @@ impl ClassList {
     /// # Errors
     /// See [`ClassList::load`].
     pub fn load_with_teams(path: &Path, teams: Option<&str>) -> Result<ClassList, String> {
+        ClassList::load_for(path, &Rubric { teams: teams.map(str::to_owned), ..Rubric::default() })
+    }
+
+    /// Like [`ClassList::load`], with the teams, the time zone and the late days of this rubric.
+    ///
+    /// # Errors
+    /// See [`ClassList::load`].
+    pub fn load_for(path: &Path, rubric: &Rubric) -> Result<ClassList, String> {
         let (text, name) = super::read(path)?;
-        let read = ClassList::parse_with_lines(&text, teams);
+        let read = ClassList::parse_with_lines(&text, Some(rubric));
         let (mut list, _) = read.map_err(|why| format!("{name}{why}"))?;
         list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
+        list.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
         Ok(list)
     }
 
@@ -76,18 +92,23 @@ impl ClassList {
     /// # Errors
     /// See [`ClassList::load`]. The message is meant to be appended to the file name.
     pub fn parse(text: &str) -> Result<ClassList, String> {
-        ClassList::parse_with_lines(text, None).map(|(list, _)| list)
+        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(list, _)| list)
     }
 
-    /// Like [`ClassList::parse`], but also returns each person's line number.
-    pub(crate) fn parse_with_lines(text: &str, teams: Option<&str>) -> Result<(ClassList, Vec<u64>), String> {
-        // The CSV parser counts lines by their last character, and would otherwise be off by one.
-        let text = text.replace("\r\n", "\n").replace('\r', "\n");
-        let table = Table::read(&text)?;
+    /// Like [`ClassList::parse`], but also returns each person's line number. Without a rubric, deadlines are not read.
+    pub(crate) fn parse_with_lines(
+        text: &str,
+        rubric: Option<&Rubric>,
+    ) -> Result<(ClassList, Vec<u64>), String> {
+        let table = Table::read(text)?;
+        let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
+        let deadlines = rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
+        let deadlines = deadlines.transpose().map_err(|error| format!(", line {}: {error}", table.line))?;
         let (semicolons, teams_known) = (table.delimiter == b';', teams.is_some());
         let mut list = ClassList { semicolons, teams_known, ..ClassList::default() };
         let mut lines: Vec<u64> = Vec::new();
         list.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
+        list.deadline_notes.extend(deadlines.iter().flat_map(|found| &found.notes).cloned());
         let (mut staff, mut roles) = (0, BTreeSet::new());
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
@@ -100,12 +121,9 @@ impl ClassList {
                 }
                 None => drop(roles.insert(role)),
             }
-            let is_last = table.rows.last() == Some(row);
-            let Some(person) =
-                parse_person(&table.columns, row, is_last).map_err(|why| format!(", line {line}: {why}"))?
-            else {
-                continue;
-            };
+            let at_line = |error| format!(", line {line}: {error}");
+            let Some(mut person) = table.person(row).map_err(at_line)? else { continue };
+            deadlines.iter().try_for_each(|found| found.apply(row, &mut person)).map_err(at_line)?;
             match list.people.iter().position(|one| one.id.to_lowercase() == person.id.to_lowercase()) {
                 Some(at) if list.people[at] == person => {}
                 Some(at) => {
@@ -141,16 +159,24 @@ impl ClassList {
 }
 
 /// The rows below the header row.
-struct Table {
+pub(super) struct Table {
     delimiter: u8,
     columns: Columns,
     /// The line number of the header row.
     line: u64,
-    rows: Vec<StringRecord>,
+    pub(super) titles: StringRecord,
+    pub(super) rows: Vec<StringRecord>,
 }
 
 impl Table {
-    fn read(text: &str) -> Result<Table, String> {
+    /// Returns the person in a row; `None` if the row is empty or a summary below the table.
+    pub(super) fn person(&self, row: &StringRecord) -> Result<Option<Person>, String> {
+        parse_person(&self.columns, row, self.rows.last() == Some(row))
+    }
+
+    pub(super) fn read(text: &str) -> Result<Table, String> {
+        // The CSV parser counts lines by their last character, and would otherwise be off by one.
+        let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         // Excel reads and writes a `sep=;` line that specifies the delimiter.
         let first = text.lines().next().unwrap_or_default().trim();
         let told = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
@@ -202,7 +228,7 @@ impl Table {
         let Some(at) = found else { return Ok(None) };
         let line = rows[at].position().map_or(0, csv::Position::line);
         let columns = columns::read(&rows[at]).map_err(|why| format!(", line {line}: {why}"))?;
-        rows.drain(..=at);
+        let titles = rows.drain(..=at).next_back().unwrap_or_default();
         if let Some(row) = rows.iter().find(|row| row.iter().any(takes_in)) {
             let line = row.position().map_or(0, csv::Position::line);
             return Err(format!(
@@ -210,11 +236,10 @@ impl Table {
                 closing one"
             ));
         }
-        Ok(Some(Table { delimiter, columns, line, rows }))
+        Ok(Some(Table { delimiter, columns, line, titles, rows }))
     }
 }
 
-/// Returns the person in a row; `None` if the row is empty or a summary below the table.
 fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option<Person>, String> {
     let one = |field| columns.first_cell(field, row);
     let mut names = Vec::new();
@@ -243,14 +268,13 @@ fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<
         return Ok(None);
     }
     let also = names.into_iter().skip(1).chain(typed).collect();
-    let extra_days = cells::parse_days(&one(Field::ExtraDays))?;
     Ok(Some(Person {
         id,
         name,
         email,
         section: one(Field::Section),
         group: one(Field::Group),
-        extra_days,
         other_ids: also,
+        ..Person::default()
     }))
 }

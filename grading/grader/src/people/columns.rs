@@ -1,6 +1,7 @@
 //! Recognizes class list columns from the headers that people and platforms commonly use.
 
 use super::cells::clean;
+use super::extensions::is_about_deadlines;
 use crate::naming::fuzzy_key;
 use csv::StringRecord;
 use labs::suggest;
@@ -65,19 +66,7 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
     (Field::Section, &["section", "sections", "tutorial", "recitation"]),
     (Field::Group, &["group", "groupname", "team", "teamname", "gruppe", "groups", "gruppen", "teams"]),
     (Field::Role, &["role", "roles", "courserole", "rolle", "rollen"]),
-    (
-        Field::ExtraDays,
-        &[
-            "extradays",
-            "extraday",
-            "extensiondays",
-            "extension",
-            "latedays",
-            "gracedays",
-            "extra",
-            "extratime",
-        ],
-    ),
+    (Field::ExtraDays, &["extradays", "extraday", "extensiondays", "extension", "extra", "extratime"]),
 ];
 
 /// The columns of a table.
@@ -86,6 +75,8 @@ pub(super) struct Columns {
     /// The recognized columns: the kind of data, the rank of the name, and the index. The least ambiguous names come
     /// first.
     known: Vec<(Field, usize, usize)>,
+    /// The number of further columns that are recognized elsewhere.
+    others: usize,
     /// Notes about columns whose names may contain typos.
     pub(super) notes: Vec<String>,
 }
@@ -93,7 +84,7 @@ pub(super) struct Columns {
 impl Columns {
     /// Returns the number of known columns.
     pub(super) fn count(&self) -> usize {
-        self.known.len()
+        self.known.len() + self.others
     }
 
     /// Returns whether the columns identify people.
@@ -137,6 +128,7 @@ pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
             |(field, words): &(Field, &[&str])| Some((*field, words.iter().position(|one| *one == word)?));
         match SPELLINGS.iter().find_map(find) {
             Some((field, rank)) => columns.known.push((field, rank, place)),
+            None if is_about_deadlines(cell) => columns.others += 1,
             None if word.len() > 3 => unknown.push(cell),
             None => {}
         }

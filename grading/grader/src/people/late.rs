@@ -19,26 +19,38 @@ pub struct Lateness {
 /// Returns how late a submission is, allowing for the student's extra days; `None` if it is on time or its submission
 /// time is unknown. Days are counted in this machine's time zone.
 pub fn lateness(submission: &Submission, extra_days: f64, deadline: Option<Timestamp>) -> Option<Lateness> {
-    lateness_in(&TimeZone::system(), submission, extra_days, deadline)
-}
-
-/// Like [`lateness`], but counts days in the given time zone.
-pub(crate) fn lateness_in(
-    zone: &TimeZone,
-    submission: &Submission,
-    extra_days: f64,
-    deadline: Option<Timestamp>,
-) -> Option<Lateness> {
     let (Some(handed_in), Some(deadline)) = (submission.submitted_at, deadline) else {
         return submission.marked_late.then_some(Lateness { by: None });
     };
-    // A day ends at the same local time, even if daylight saving time starts or ends in between.
-    let whole_days = extra_days.trunc() as i64;
-    let rest = SignedDuration::from_secs((extra_days.fract() * 86_400.0) as i64);
-    let local = deadline.to_zoned_datetime(zone.clone());
-    let last = local.checked_add(whole_days.days()).map_or(deadline, |last| last.timestamp());
-    let by = handed_in.duration_since(last) - rest;
+    let by = handed_in.duration_since(add_days(&TimeZone::system(), deadline, extra_days));
     by.is_positive().then_some(Lateness { by: Some(by) })
+}
+
+/// Returns the same local time some days later, even if the clocks change in between.
+pub(crate) fn add_days(zone: &TimeZone, time: Timestamp, days: f64) -> Timestamp {
+    let rest = SignedDuration::from_secs((days.fract() * 86_400.0) as i64);
+    let local = time.to_zoned_datetime(zone.clone()).checked_add((days.trunc() as i64).days());
+    local.and_then(|local| local.timestamp().checked_add(rest)).unwrap_or(Timestamp::MAX)
+}
+
+/// Returns the number of days that have begun between a deadline and a later time.
+pub(crate) fn days_late(zone: &TimeZone, deadline: Timestamp, time: Timestamp) -> u64 {
+    /// A commit can claim any date.
+    const MAX_DAYS: i64 = 100_000;
+    // Delays are stored in whole seconds.
+    let time = Timestamp::from_second(time.as_second()).unwrap_or(time);
+    // A change of the clocks moves the end of a day by less than a day.
+    let at_least = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
+    let days = (at_least..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
+    days.unwrap_or(MAX_DAYS) as u64
+}
+
+/// Formats a time in the course's zone. Seconds are shown if there are any.
+pub(crate) fn format_time(zone: &TimeZone, time: Timestamp) -> String {
+    let local = time.to_zoned_datetime(zone.clone());
+    local
+        .strftime(if local.second() == 0 { "%Y-%m-%d %H:%M %:z" } else { "%Y-%m-%d %H:%M:%S %:z" })
+        .to_string()
 }
 
 impl fmt::Display for Lateness {
@@ -71,12 +83,15 @@ pub struct LateRule {
 }
 
 impl LateRule {
+    /// Returns the points after the penalty for this many days.
+    pub fn apply_days(&self, points: f64, possible: f64, days: u64) -> f64 {
+        let least = points.min(possible * self.at_least / 100.0);
+        (points - possible * days as f64 * self.a_day / 100.0).max(least)
+    }
+
     /// Returns the points after the penalty. If the delay is unknown, there is no penalty.
     pub fn apply(&self, points: f64, possible: f64, late: Lateness) -> f64 {
-        let Some(by) = late.by else { return points };
-        let days = (by.as_secs_f64() / 86_400.0).ceil();
-        let least = points.min(possible * self.at_least / 100.0);
-        (points - possible * days * self.a_day / 100.0).max(least)
+        self.apply_days(points, possible, late.by.map_or(0, |by| (by.as_secs_f64() / 86_400.0).ceil() as u64))
     }
 }
 

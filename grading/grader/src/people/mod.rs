@@ -1,8 +1,8 @@
 //! Reads the instructor's configuration for students and points.
 //!
-//! There are four sources, all optional: `class.csv` lists the class ([`ClassList`]), and [`link`] finds each student's
+//! There are five sources, all optional: `class.csv` lists the class ([`ClassList`]), and [`link`] finds each student's
 //! submission; `rubric.toml` changes points, seeds, limits and deadlines ([`Rubric`]); `adjustments.toml` contains
-//! manual adjustments ([`Adjustments`]). [`lateness`] compares submission times with deadlines.
+//! manual adjustments ([`Adjustments`]); `times.csv` says when students handed in ([`Times`]). [`lateness`] compares submission times with deadlines.
 //!
 //! Invariant: invalid input is reported, never guessed at. Each error gives the line number and says what to write
 //! instead.
@@ -11,6 +11,7 @@ mod adjustments;
 mod cells;
 mod class_list;
 mod columns;
+mod extensions;
 mod file_names;
 mod index;
 mod late;
@@ -19,14 +20,17 @@ mod roles;
 mod rubric;
 mod rubric_reader;
 mod teams;
+mod times;
 
 pub use adjustments::{Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENTS, parse_points};
 pub use class_list::{ClassList, Person};
+pub use extensions::{Extension, Length};
 pub(crate) use index::Index;
-pub(crate) use late::lateness_in;
 pub use late::{LateRule, Lateness, lateness};
+pub(crate) use late::{add_days, days_late, format_time};
 pub use link::{MatchedClass, MatchedStudent, link};
 pub use rubric::Rubric;
+pub use times::Times;
 
 use std::path::Path;
 

@@ -2,16 +2,17 @@
 //!
 //! ```toml
 //! zone = "Europe/Berlin"                      # time zone of times that do not specify one
-//! deadline = 2026-10-01T23:59:00              # or one for each part, in a table [deadline]
+//! deadline = 2026-10-01T23:59:00              # or one for each lab or part, in a table [deadline]
+//! grace = "15 minutes"                        # added to every deadline
 //! late = "10% a day, at least 50%"            # without it, late submissions are marked but not penalized
 //! late-days = 4                               # free late days for each student per term
 //! teams = "Team"                              # for students in several groups: the team name prefix
 //! seeds = 100                                 # runs of each test
 //! data-loss = "50%"                           # maximum for a part whose tests show that acknowledged data can be lost
-//! hidden = ["lab2d", "lab2b_05_figure8"]      # parts and tests whose results students do not see
+//! hidden = ["lab2d", "lab2b_05_figure8"]      # labs, parts and tests whose results students do not see
 //!
 //! [points]
-//! lab2b = 40                                  # a part: distributed over its tests in proportion to the default points
+//! lab2b = 40                                  # a lab or a part: distributed over its tests in proportion to the default points
 //! lab2b_05_figure8 = 5                        # a test
 //!
 //! [limits]
@@ -21,8 +22,8 @@
 //! ```
 
 use super::LateRule;
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,9 @@ pub struct Rubric {
     pub data_loss: Option<f64>,
     /// The deadlines, by part.
     pub deadlines: BTreeMap<String, Timestamp>,
+    /// The time after each deadline during which a submission is still on time.
+    #[serde(skip_serializing_if = "SignedDuration::is_zero")]
+    pub grace: SignedDuration,
     /// The penalty for late submissions, if any.
     pub late: Option<LateRule>,
     /// The number of free late days per term; `None` if the course has no such budget.

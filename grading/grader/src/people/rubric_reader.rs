@@ -2,9 +2,11 @@
 
 use super::Rubric;
 use super::rubric::distribute_points;
-use jiff::Timestamp;
-use jiff::civil::DateTime;
+use crate::dates::{self, DateError, Written};
+use crate::grades::record::lab;
+use crate::naming::fuzzy_key;
 use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use labs::suggest;
 use scenario::line::Listed;
 use std::collections::BTreeSet;
@@ -13,8 +15,19 @@ use std::path::Path;
 use toml_edit::{Document, Item, Table};
 
 /// The names of all settings.
-const SETTINGS: [&str; 10] =
-    ["zone", "deadline", "late", "late-days", "teams", "data-loss", "seeds", "hidden", "points", "limits"];
+const SETTINGS: [&str; 11] = [
+    "zone",
+    "deadline",
+    "grace",
+    "late",
+    "late-days",
+    "teams",
+    "data-loss",
+    "seeds",
+    "hidden",
+    "points",
+    "limits",
+];
 /// The names of all limits, each with an example.
 const LIMITS: [(&str, u64); 3] = [("seconds", 60), ("minutes", 30), ("megabytes", 2048)];
 
@@ -86,15 +99,20 @@ fn read_setting(
                 rubric.deadlines.extend(names.parts.iter().map(|part| (part.clone(), deadline)));
             }
             Some(parts) => {
-                for (part, item) in parts.iter() {
-                    if !names.parts.iter().any(|one| one == part) {
-                        return Err(unknown_name("part", part, &names.parts, item.span()));
+                // A part's own deadline takes precedence over its lab's.
+                let mut entries: Vec<_> = parts.iter().collect();
+                entries.sort_by_key(|(name, _)| names.is_part(name));
+                for (name, item) in entries {
+                    let covered: Vec<&String> = names.parts.iter().filter(|part| is_in(part, name)).collect();
+                    if covered.is_empty() {
+                        return Err(unknown_name("part", name, &names.parts, item.span()));
                     }
                     let deadline = parse_deadline(item, rubric)?;
-                    rubric.deadlines.insert(part.to_owned(), deadline);
+                    rubric.deadlines.extend(covered.into_iter().map(|part| (part.clone(), deadline)));
                 }
             }
         },
+        "grace" => rubric.grace = parse_grace(item)?,
         "late" => {
             let text = item.as_str().ok_or_else(|| {
                 invalid_value(item, "expected a string, for example `late = \"10% a day\"`")
@@ -165,7 +183,7 @@ fn read_setting(
     Ok(())
 }
 
-/// Reads the `[points]` table. Points for tests take precedence over points for parts, regardless of their order.
+/// Reads the `[points]` table. Tests take precedence over parts, and parts over labs, regardless of their order.
 fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Names<'_>) -> ParseResult<()> {
     let mut parts = Vec::new();
     for (name, item) in table.iter() {
@@ -176,16 +194,19 @@ fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Na
             invalid_value(item, &format!("expected a number of points, for example `{name} = 10`"))
         })?;
         let tests = names.tests(name, item.span())?;
-        if names.parts.iter().any(|part| part == name) {
+        if names.parts.iter().any(|part| is_in(part, name)) {
             parts.push((name, points, tests, item.span()));
         } else {
             rubric.points.insert(name.to_owned(), points);
         }
     }
+    parts.sort_by_key(|(name, ..)| !names.is_part(name));
     for (part, points, tests, place) in parts {
         let (own, others): (Vec<&Listed>, Vec<&Listed>) =
             tests.into_iter().partition(|test| rubric.points.contains_key(&test.name));
         let taken: f64 = own.iter().map(|test| rubric.worth(test)).sum();
+        // Shares of a part are hundredths, whose sum is not exact.
+        let taken = (taken * 100.0).round() / 100.0;
         if taken > points || (others.is_empty() && taken < points) {
             return Err(SettingError(
                 place,
@@ -211,10 +232,14 @@ impl<'a> Names<'a> {
         Names { tests, parts: parts.into_iter().map(str::to_owned).collect() }
     }
 
-    /// Returns all tests of a part, or the test with this name.
+    fn is_part(&self, name: &str) -> bool {
+        self.parts.contains(&fuzzy_key(name))
+    }
+
+    /// Returns all tests of a lab or a part, or the test with this name.
     fn tests(&self, name: &str, place: Option<Range<usize>>) -> ParseResult<Vec<&'a Listed>> {
         let found: Vec<&Listed> =
-            self.tests.iter().filter(|test| test.part == name || test.name == name).collect();
+            self.tests.iter().filter(|test| is_in(&test.part, name) || test.name == name).collect();
         if found.is_empty() {
             let names = self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
             return Err(unknown_name("part or test", name, &names.collect::<Vec<_>>(), place));
@@ -223,12 +248,17 @@ impl<'a> Names<'a> {
     }
 }
 
+/// Whether a name such as `lab2` or `Lab 2B` stands for this part or for its lab.
+fn is_in(part: &str, name: &str) -> bool {
+    [part, lab(part)].contains(&fuzzy_key(name).as_str())
+}
+
 fn invalid_value(item: &Item, why: &str) -> SettingError {
     SettingError(item.span(), why.to_owned())
 }
 
 fn unknown_name(what: &str, name: &str, known: &[String], place: Option<Range<usize>>) -> SettingError {
-    const MAX_LISTED: usize = 10;
+    const MAX_LISTED: usize = 11;
     let near = suggest::nearest(name, known);
     let rest = match (near.is_empty(), known.len() > MAX_LISTED) {
         (false, _) => format!("did you mean {}?", near.join(" or ")),
@@ -278,30 +308,30 @@ fn parse_zone(item: &Item) -> ParseResult<String> {
 fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
     let zone = rubric.time_zone();
     let text = item.as_str().map(str::to_owned).or_else(|| item.as_datetime().map(ToString::to_string));
-    let read = |text: String| {
-        let text = text.trim();
+    let expected = "expected the date and time of a deadline, for example `2026-10-01T23:59:00`";
+    let text = text.filter(|text| text.contains(':')).ok_or_else(|| invalid_value(item, expected))?;
+    match dates::parse(&text, &zone) {
+        Ok(Written::Exact(time)) => Ok(time),
+        Ok(Written::Local(time)) => {
+            if rubric.zone.is_none() && rubric.notes.is_empty() {
+                let name = zone.iana_name().unwrap_or("Europe/Berlin");
+                rubric.notes.push(format!(
+                    "a deadline has no time zone, so this machine interprets it as {time}. Other machines may \
+                     interpret it differently, so add `zone = \"{name}\"` at the top of the file"
+                ));
+            }
+            Ok(time)
+        }
         // A date without a time could mean the start or the end of the day.
-        if !text.contains(':') {
-            return None;
-        }
-        if let Ok(time) = text.parse::<Timestamp>() {
-            return Some(time);
-        }
-        let time = text.parse::<DateTime>().ok()?.to_zoned_datetime(zone.clone()).ok()?;
-        if rubric.zone.is_none() && rubric.notes.is_empty() {
-            let name = zone.iana_name().unwrap_or("Europe/Berlin");
-            rubric.notes.push(format!(
-                "a deadline has no time zone, so this machine interprets it as {time}. Other machines may interpret \
-                 it differently, so add `zone = \"{name}\"` at the top of the file"
-            ));
-        }
-        Some(time.timestamp())
-    };
-    text.and_then(read).ok_or_else(|| {
-        invalid_value(
-            item,
-            "expected the date and time of a deadline, for example \
-        `2026-10-01T23:59:00`",
-        )
-    })
+        Ok(Written::Day(_)) | Err(DateError::Invalid) => Err(invalid_value(item, expected)),
+        Err(cause) => Err(invalid_value(item, &format!("{expected}: {cause}"))),
+    }
+}
+
+fn parse_grace(item: &Item) -> ParseResult<SignedDuration> {
+    let grace = item.as_str().and_then(|text| text.trim().to_lowercase().parse().ok());
+    let grace =
+        grace.filter(|grace| (SignedDuration::ZERO..=SignedDuration::from_hours(24 * 7)).contains(grace));
+    grace
+        .ok_or_else(|| invalid_value(item, "expected minutes or hours, for example `grace = \"15 minutes\"`"))
 }

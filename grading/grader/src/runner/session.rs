@@ -1,11 +1,14 @@
 //! Grades the reference solution, then many submissions in parallel.
 
+use crate::grades::attempts::Attempt;
 use crate::grades::decisions::Decisions;
-use crate::grades::gradebook::Gradebook;
+use crate::grades::gradebook::{Gradebook, Member, PEOPLE, RUBRIC};
 use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::grades::store::{Store, hash};
 use crate::grades::summary;
-use crate::intake::Submission;
+use crate::intake::{History, Submission};
+use crate::people::Rubric;
+use crate::runner::earlier;
 use crate::runner::kit::{Kit, OPTIONAL_PARTS};
 use crate::runner::original_tests::OriginalTests;
 use crate::runner::prepared::{KitArtifacts, PartConditions};
@@ -67,6 +70,8 @@ pub enum Work {
     New(Submission),
     /// A stored submission, and the parts to regrade. Earlier results are never reused.
     Stored(SubmittedFiles, Vec<String>),
+    /// The same for an earlier attempt.
+    Earlier(SubmittedFiles, Vec<String>),
 }
 
 /// A kit that is ready for grading.
@@ -93,6 +98,8 @@ struct Session<'a> {
     tests: Vec<Test>,
     store: &'a Store,
     decisions: Decisions,
+    rubric: Rubric,
+    members: Vec<Member>,
     /// Held while a student's file is updated. Parts that were submitted at different times are graded concurrently.
     saving: Mutex<()>,
     bar: ProgressBar,
@@ -143,6 +150,8 @@ impl PreparedKit {
             tests,
             store,
             decisions: Decisions::load(store)?,
+            rubric: store.read_json(RUBRIC)?.unwrap_or_default(),
+            members: store.read_json(PEOPLE)?.unwrap_or_default(),
             saving: Mutex::new(()),
             bar,
         };
@@ -231,38 +240,57 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Grades one submission. For new submissions, skips the parts for which the same files were already graded under
-    /// the same conditions.
     fn grade_one(&self, workshop: &Workshop, work: &Work) -> Result<(), CliError> {
-        let (mut handed, kept) = match work {
-            Work::New(submission) => (SubmittedFiles::extract(submission, &self.grader.kit), None),
-            Work::Stored(handed, parts) => (handed.clone(), Some(parts)),
-        };
-        let student = self.store.student(&handed.id)?.unwrap_or_default();
+        match work {
+            Work::New(submission) => {
+                let handed = SubmittedFiles::extract(submission, &self.grader.kit);
+                let known = [self.store.student(&handed.id)?.unwrap_or_default()];
+                let parts: Vec<String> = self.tests.iter().map(|test| test.part.clone()).collect();
+                let newest = self.grade_parts(workshop, handed, &parts, &known)?;
+                // First, because the time of the previous newest version would be lost if the run were interrupted.
+                self.grade_attempts(workshop, submission, &newest)?;
+                self.save(&newest, true)
+            }
+            Work::Stored(handed, parts) | Work::Earlier(handed, parts) => {
+                let results = self.grade_parts(workshop, handed.clone(), parts, &[])?;
+                self.save(&results, matches!(work, Work::Stored(..)))
+            }
+        }
+    }
+
+    /// Returns the results of these parts. Reuses those in `known` that are for the same files and conditions.
+    fn grade_parts(
+        &self,
+        workshop: &Workshop,
+        mut handed: SubmittedFiles,
+        parts: &[String],
+        known: &[Student],
+    ) -> Result<Student, CliError> {
         let files = hash(&handed.files);
-        let parts = self.tests.iter().map(|test| &test.part);
-        handed.approved = self.decisions.approved_parts(&handed.id, parts, &files, &handed.notes);
-        let is_known = |test: &&Test| match kept {
-            Some(parts) => !parts.contains(&test.part),
-            None => student.parts.get(&test.part).is_some_and(|part| {
-                // Retries ungraded tests, because the machine problem may have been temporary.
-                let is_open = part.results.iter().any(|result| result.status == Status::NotGraded);
-                let is_same = part.files == files && part.notes == handed.notes;
-                !is_open && is_same && part.terms == self.conditions(&test.part)
-            }),
-        };
-        let (known, tests): (Vec<&Test>, Vec<&Test>) = self.tests.iter().partition(is_known);
-        self.bar.inc(known.len() as u64);
+        let mut student = Student { id: handed.id.clone(), ..Student::default() };
+        for (part, result) in
+            known.iter().flat_map(|known| &known.parts).filter(|(part, _)| parts.contains(part))
+        {
+            // Retries ungraded tests, because the machine problem may have been temporary.
+            let is_open = result.results.iter().any(|result| result.status == Status::NotGraded);
+            if !is_open
+                && result.files == files
+                && result.notes == handed.notes
+                && result.terms == self.conditions(part)
+            {
+                student.parts.insert(part.clone(), result.clone());
+            }
+        }
+        let is_needed = |test: &&Test| parts.contains(&test.part) && !student.parts.contains_key(&test.part);
+        let tests: Vec<&Test> = self.tests.iter().filter(is_needed).collect();
+        self.bar.inc((self.tests.len() - tests.len()) as u64);
         if tests.is_empty() {
-            return Ok(());
+            return Ok(student);
         }
         self.bar.set_message(handed.id.clone());
         self.store.save_files(&handed.files)?;
-        let progress = |_: &TestResult| self.bar.inc(1);
-        let results = self.grader.grade(workshop, &tests, &handed, progress)?;
-        let _saving = self.saving.lock().expect("no thread panics while it holds the lock");
-        let mut student = self.store.student(&handed.id)?.unwrap_or_default();
-        student.id.clone_from(&handed.id);
+        handed.approved = self.decisions.approved_parts(&handed.id, parts.iter(), &files, &handed.notes);
+        let results = self.grader.grade(workshop, &tests, &handed, |_| self.bar.inc(1))?;
         for tests in tests.chunk_by(|one, next| one.part == next.part) {
             let part = tests[0].part.clone();
             let is_of_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
@@ -272,6 +300,87 @@ impl Session<'_> {
                 .parts
                 .insert(part, PartResult { terms, files: files.clone(), notes, results, ceiling: None });
         }
+        Ok(student)
+    }
+
+    /// Stores results for every attempt with the same files and, if they are the newest, in the student's file.
+    fn save(&self, new: &Student, is_newest: bool) -> Result<(), CliError> {
+        let _saving = self.saving.lock().expect("no thread panics while it holds the lock");
+        let mut attempts = self.store.attempts(&new.id)?;
+        for (part, old) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
+            if let Some(result) = new.parts.get(part).filter(|result| result.files == old.files) {
+                *old = PartResult { notes: std::mem::take(&mut old.notes), ..result.clone() };
+            }
+        }
+        self.store.save_attempts(&new.id, &attempts)?;
+        if !is_newest || new.parts.is_empty() {
+            return Ok(());
+        }
+        let mut student = self.store.student(&new.id)?.unwrap_or_default();
+        student.id.clone_from(&new.id);
+        student.parts.extend(new.parts.clone());
         self.store.save(&student)
+    }
+
+    /// Grades the [earlier](super::earlier) versions that may count, and replaces the attempts at the parts of this run.
+    fn grade_attempts(
+        &self,
+        workshop: &Workshop,
+        submission: &Submission,
+        newest: &Student,
+    ) -> Result<(), CliError> {
+        let (id, kit) = (&submission.id, &self.grader.kit);
+        let (mut stored, mut attempts) = (self.store.attempts(id)?, Vec::new());
+        for attempt in &stored {
+            let mut others = attempt.clone();
+            others.results.parts.retain(|part, _| !newest.parts.contains_key(part));
+            attempts.push(others);
+        }
+        let has_deadline = newest.parts.keys().any(|part| self.rubric.deadlines.contains_key(part));
+        if let Some(submitted) = submission.submitted().filter(|_| has_deadline) {
+            let files = newest.parts.values().next().map(|result| &result.files);
+            stored.retain(|old| {
+                earlier::still_applies(
+                    old,
+                    &submitted,
+                    old.results.parts.values().any(|result| Some(&result.files) == files),
+                )
+            });
+            let history = History::of(submission, &kit.list);
+            let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
+            lines.iter_mut().for_each(|line| line.extend(stored.iter().map(|old| old.submitted.clone())));
+            let mut known: Vec<Student> =
+                stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
+            let newest = Attempt { submitted, results: newest.clone() };
+            attempts.extend(earlier::grade_versions(
+                &self.rubric,
+                &self.members,
+                &newest,
+                &lines,
+                |version, parts| {
+                    let old = stored
+                        .iter()
+                        .find(|old| old.submitted == *version)
+                        .and_then(|old| old.results.parts.values().next());
+                    let handed = match (old, &history, &version.commit) {
+                        (Some(old), ..) => Some(SubmittedFiles::from_stored(self.store, id, old)?),
+                        (_, Some(history), Some(commit)) => {
+                            history.files(commit, &kit.list).map(|files| SubmittedFiles::new(id, files, kit))
+                        }
+                        _ => None,
+                    };
+                    let Some(handed) = handed else { return Ok(None) };
+                    self.bar.inc_length(self.tests.len() as u64);
+                    let results = self.grade_parts(workshop, handed, parts, &known)?;
+                    known.push(results.clone());
+                    Ok::<_, CliError>(Some(results))
+                },
+            )?);
+            // A later run may find a newer version, and this one no longer in the download.
+            attempts.push(newest);
+        }
+        attempts.retain(|attempt| !attempt.results.parts.is_empty());
+        attempts.sort_by_key(|attempt| attempt.submitted.time);
+        self.store.save_attempts(id, &attempts)
     }
 }

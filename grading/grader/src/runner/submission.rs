@@ -1,10 +1,11 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
 //! Lab 2 is judged by a program that contains no student code. It communicates with the student's cores, each of which
-//! runs in its own process. Labs 1 and 3 are judged inside the program that contains the student's service, so code
+//! runs in its own process. The other labs are judged inside the program that contains the student's service, so code
 //! that could interfere with the judge is rejected before the build.
 
-use crate::grades::record::{Seeds, Status, Test, TestResult};
+use crate::grades::record::{PartResult, Seeds, Status, Test, TestResult};
+use crate::grades::store::Store;
 use crate::intake::{self, ExtractedFiles, Submission};
 use crate::runner::cores::CoresProcess;
 use crate::runner::kit::Kit;
@@ -36,8 +37,25 @@ pub struct SubmittedFiles {
 impl SubmittedFiles {
     /// Extracts the student files from a submission.
     pub fn extract(submission: &Submission, kit: &Kit) -> SubmittedFiles {
-        let ExtractedFiles { files, missing, ignored, mut notes, review_reason: refused } =
-            intake::extract(submission, &kit.list);
+        SubmittedFiles::new(&submission.id, intake::extract(submission, &kit.list), kit)
+    }
+
+    /// Returns the files that a result was graded from.
+    ///
+    /// # Errors
+    /// Returns an error if they cannot be read.
+    pub fn from_stored(store: &Store, id: &str, result: &PartResult) -> Result<SubmittedFiles, CliError> {
+        let (files, notes) = (store.load_files(&result.files)?, result.notes.clone());
+        // If a submission was held because a file could not be read, its notes contain the reason. The stored copy still
+        // lacks that file.
+        let reason = result.results.first().and_then(|test| test.reason.clone());
+        let held = reason.filter(|reason| files.is_empty() || notes.contains(reason));
+        Ok(SubmittedFiles { id: id.to_owned(), files, notes, held, ..SubmittedFiles::default() })
+    }
+
+    /// Adds notes to the files of one version of a submission.
+    pub(super) fn new(id: &str, extracted: ExtractedFiles, kit: &Kit) -> SubmittedFiles {
+        let ExtractedFiles { files, missing, ignored, mut notes, review_reason: refused } = extracted;
         // Every submission also contains kit files, which are ignored silently.
         let own = |path: &&String| !kit.starter.contains_key(*path);
         let added: Vec<&str> = ignored.iter().filter(own).map(String::as_str).collect();
@@ -53,7 +71,7 @@ impl SubmittedFiles {
                 added.join(", ")
             ));
         }
-        SubmittedFiles { id: submission.id.clone(), files, notes, held: refused, approved: BTreeSet::new() }
+        SubmittedFiles { id: id.to_owned(), files, notes, held: refused, approved: BTreeSet::new() }
     }
 }
 

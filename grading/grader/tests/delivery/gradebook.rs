@@ -197,3 +197,21 @@ fn names_cannot_control_the_terminal() {
     let filled = fill(file.as_bytes(), Platform::Canvas, &book, &[]).expect("the gradebook is valid");
     assert!(!filled.notes.join("").contains('\u{1b}'));
 }
+
+#[test]
+fn nothing_is_zero_applies_to_each_lab() {
+    let lab2 = row("alice", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
+    let lab3 = row("bob", "", "", &[("lab3a", "lab3a_01", 4.0, Status::Passed)]);
+    let held = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
+    let book = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
+    let file =
+        b"Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
+    for (is_zero, expected) in
+        [(true, "alice,5,0\nB,2,,bob,0,4\nC,3,,carol,,0\n"), (false, "alice,5,\nB,2,,bob,,4\nC,3,,carol,,\n")]
+    {
+        let filled =
+            gradebook::fill_all(file, Platform::Canvas, &book, &[], is_zero).expect("the gradebook is valid");
+        let text = String::from_utf8_lossy(&filled.bytes);
+        assert!(text.ends_with(expected), "{text}");
+    }
+}

@@ -4,10 +4,10 @@
 //! award zero points when their time limit is exceeded. Checking the time between tests would not be enough: a build or
 //! a test can take minutes.
 
-use super::{BundleConfig, CONFIG_FILE};
+use super::{BundleConfig, CONFIG_FILE, metadata};
 use crate::delivery::cli::BundledArguments;
 use crate::delivery::platforms::gradescope;
-use crate::grades::gradebook::{Gradebook, Member, Row};
+use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::grades::store::hash;
 use crate::grades::summary;
@@ -17,7 +17,7 @@ use crate::runner::prepared::KitArtifacts;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::submission::{Grader, SubmittedFiles};
 use crate::runner::time_budget::ReferenceTimes;
-use crate::runner::workshop::{Product, Workshop};
+use crate::runner::workshop::{CourseLimits, Product, Workshop};
 use crate::sandbox::Sandbox;
 use labs::error::CliError;
 use labs::files::Files;
@@ -108,8 +108,8 @@ impl LiveResults {
         self.results()
             .filter(|one| one.test == result.test)
             .for_each(|one| *one = TestResult { worth: one.worth, ..result.clone() });
-        let share = self.book.rubric.data_loss;
-        self.book.rows.iter_mut().for_each(|row| row.student.set_ceilings(share));
+        let Row { member, student, .. } = self.book.rows.remove(0);
+        self.book.rows.push(Row::new(member, student, Vec::new(), &self.book.rubric));
         self.write();
     }
 
@@ -123,6 +123,7 @@ impl LiveResults {
     /// Prints a summary. Only instructors can see this output.
     fn report(&self, what: &str) {
         say!("{what} after {} s.\n{}", self.began.elapsed().as_secs(), summary::table(&self.book));
+        self.book.time_notes().iter().for_each(|note| say!("{note}"));
     }
 
     fn write(&self) {
@@ -157,15 +158,17 @@ fn grade(
 ) -> Result<ExitCode, CliError> {
     let kit = Kit::load(root)?;
     let sandbox = sandbox(plan)?;
-    let workshop = Workshop::acquire(root, &sandbox)?;
+    let mut workshop = Workshop::acquire(root, &sandbox)?;
     let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
+    workshop.allowance = CourseLimits::from_rubric(&plan.rubric);
     let all = prepared.tests();
     let tests: Vec<&Test> = all.iter().filter(|test| plan.parts.contains_key(&test.part)).collect();
     let handed = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
     let student = initial_results(plan, &tests, &handed, &sandbox);
-    let member = Member { id: handed.id.clone(), submission: Some(handed.id.clone()), ..Member::default() };
+    let metadata = std::fs::read(submission.with_file_name(metadata::FILE)).unwrap_or_default();
+    let member = metadata::member(&handed.id, &metadata, &plan.rubric, plan.parts.keys());
     let book = Gradebook {
-        rows: vec![Row { member, student, ..Row::default() }],
+        rows: vec![Row::new(member, student, Vec::new(), &plan.rubric)],
         rubric: plan.rubric.clone(),
         ..Gradebook::default()
     };
@@ -212,8 +215,7 @@ fn initial_results(
         let (files, notes) = (hash(&handed.files), handed.notes.clone());
         let part = PartResult { terms, files, notes, results: Vec::new(), ceiling: None };
         let part = student.parts.entry(test.part.clone()).or_insert(part);
-        let worth = plan.rubric.points.get(&test.name).copied().unwrap_or(test.points);
-        part.results.push(TestResult { worth, ..TestResult::not_passed(test, Status::NotGraded, TIMED_OUT) });
+        part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMED_OUT));
     }
     student
 }

@@ -11,6 +11,7 @@
 //! before the file is written, because on the platform a bug in the kit would look like a bug in the student's code.
 
 pub mod autograder;
+pub mod metadata;
 pub mod tree;
 
 use crate::delivery::cli::{BundleArguments, Host};
@@ -20,9 +21,11 @@ use crate::people::Rubric;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit};
+use crate::runner::workshop::CourseLimits;
 use crate::sandbox::Level;
 use labs::error::CliError;
 use labs::files::Files;
+use scenario::last_result::SEEDS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -59,15 +62,27 @@ pub struct BundleConfig {
 pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     let Host::Gradescope = arguments.host;
     let kit = Kit::discover()?;
-    let ready =
+    let mut ready =
         PreparedKit::new(kit.clone(), Options { parts: arguments.part.clone(), ..Options::default() })?;
     let rubric = arguments.rubric.as_ref().map(|path| Rubric::load(path, &ready.prepared.listed));
-    let seeds = Seeds { first: arguments.first_seed, count: arguments.seeds, secret: false };
+    let mut rubric = rubric.transpose().map_err(CliError::usage)?.unwrap_or_default();
+    rubric.notes.iter().for_each(|note| note!("{note}"));
+    // The platform's machine is in another time zone.
+    rubric.zone = rubric.time_zone().iana_name().map(str::to_owned);
+    if rubric.late_days.is_some() {
+        note!(
+            "the platform knows neither the class list nor other labs, so it assumes that every student has all late days \
+             left. `cargo grade run` calculates the final grades"
+        );
+    }
+    ready.allowance = CourseLimits::from_rubric(&rubric);
+    let count = arguments.seeds.or(rubric.seeds).unwrap_or(SEEDS);
+    let seeds = Seeds { first: arguments.first_seed, count, secret: false };
     let plan = BundleConfig {
         kit: kit.version.clone(),
         parts: ready.parts.iter().map(|part| (part.clone(), seeds)).collect(),
         seconds: arguments.minutes * 60,
-        rubric: rubric.transpose().map_err(CliError::usage)?.unwrap_or_default(),
+        rubric,
         sandbox: arguments.sandbox,
     };
     // An empty class: only the reference is graded.

@@ -76,7 +76,7 @@ pub fn fill(
     fill_all(bytes, platform, book, asked, false)
 }
 
-/// Like [`fill`], but can enter zeros for students without a submission.
+/// Like [`fill`], but can enter zeros for labs that a student has not handed in.
 ///
 /// # Errors
 /// See [`fill`].
@@ -126,10 +126,7 @@ pub fn fill_all(
             let who = if who.is_empty() { row.member.id.clone() } else { who };
             if CANVAS_LOCKED_CELLS.contains(&table.cell(place, *column).as_str()) {
                 excused.push(who);
-            } else if nothing_is_zero && row.member.submission.is_none() {
-                table.set(place, *column, "0");
-                entered += 1;
-            } else if row.member.submission.is_none() || points.most == 0.0 {
+            } else if !nothing_is_zero && (row.member.submission.is_none() || points.most == 0.0) {
                 nothing.push(who);
             } else if points.open > 0.0 {
                 open.push(who);

@@ -11,6 +11,7 @@ use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, Submissio
 use crate::delivery::platforms::{self, Format};
 use crate::grades::gradebook::Gradebook;
 use crate::grades::store::Store;
+use crate::grades::summary;
 use crate::runner::seeds;
 use gradebook::{FilledGradebook, Platform};
 use labs::error::CliError;
@@ -38,7 +39,7 @@ pub fn main(what: &Export) -> Result<ExitCode, CliError> {
 }
 
 fn load_gradebook(arguments: &ClassArguments) -> Result<Gradebook, CliError> {
-    Gradebook::load(&Store::open(&arguments.grades.grades)?)
+    Gradebook::load(&Store::open(&arguments.grades.grades)?).inspect(summary::warn)
 }
 
 /// Exports one student's results for a platform, omitting anything hidden from students.
@@ -59,6 +60,7 @@ fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<
     };
     let asked = arguments.student.as_deref().unwrap_or_default();
     let row = row.ok_or_else(|| CliError::usage(suggest::unknown_prefix(asked, &known)))?;
+    row.range_warnings().iter().for_each(|warning| note!("{warning}"));
     let row = platforms::for_student(row, &seeds::published(&store)?);
     let text = platforms::render(format, &row, &book.rubric.hidden)?;
     let leads_to = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
@@ -80,6 +82,7 @@ fn write(arguments: &ClassArguments, text: &str) -> Result<ExitCode, CliError> {
 
 fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, CliError> {
     let book = Gradebook::load(&Store::open(&arguments.grades.grades)?)?;
+    summary::warn(&book);
     let place = &arguments.file;
     let bytes = std::fs::read(place)
         .map_err(|why| CliError::usage(format!("cannot read {}: {why}", place.display())))?;

@@ -7,6 +7,7 @@
 //! file. Moss is not offered because it does not support Rust.
 
 use crate::delivery::cli::{SimilarityArguments, Tool};
+use crate::grades::gradebook::Gradebook;
 use crate::grades::store::{Store, hash};
 use crate::grades::summary::escape_formula;
 use crate::runner::kit::Kit;
@@ -39,7 +40,11 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
         .map(clone_entry)
         .collect();
     let mut students = Vec::new();
+    let rows = Gradebook::load(&store)?.rows;
     for student in store.students()? {
+        // Compare the files that earned the points, which may be those of an earlier attempt.
+        let student =
+            rows.iter().map(|row| &row.student).find(|own| own.id == student.id).cloned().unwrap_or(student);
         let mut files = Files::new();
         for part in student.parts.values() {
             files.extend(store.load_files(&part.files)?);

@@ -55,7 +55,10 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
         )));
     }
     for (student, number) in found.values() {
-        for part in student.parts.values() {
+        let attempts = folders[*number].attempts(&student.id)?;
+        out.save_attempts(&student.id, &attempts)?;
+        let versions = attempts.iter().map(|attempt| &attempt.results).chain([student]);
+        for part in versions.flat_map(|version| version.parts.values()) {
             out.save_files(&folders[*number].load_files(&part.files)?)?;
         }
         out.save(student)?;

@@ -9,7 +9,7 @@
 //! final grade. The instructor sees the hidden test, which says what to do. Entering a zero or omitting the test would
 //! cost students points through no fault of their own.
 
-use super::MAX_OUTPUT_CHARS;
+use super::{MAX_OUTPUT_CHARS, policy_lines};
 use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Status, TestResult, format_points};
@@ -65,7 +65,10 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
     notes.dedup();
     lines.extend(notes.into_iter().cloned());
     lines.extend(row.student.ceiling_messages(hidden));
-    let score = row.student.is_limited().then(|| row.student.points("").points);
+    lines.extend(policy_lines(row, hidden));
+    let total = row.points("").points;
+    let sum: f64 = tests.iter().filter_map(|test| test.score).sum();
+    let score = (row.student.is_limited() || (total - sum).abs() > 0.001).then_some(total);
     Results { score, ..build_results(&lines.join("\n"), seconds, tests) }
 }
 

@@ -6,6 +6,7 @@
 pub(super) mod gradescope;
 mod other_formats;
 
+use crate::delivery::text::single_line;
 use crate::grades::gradebook::Row;
 use labs::error::CliError;
 use std::collections::BTreeSet;
@@ -58,6 +59,13 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
         }
         Format::Codegrade => other_formats::codegrade(row),
     }
+}
+
+/// Explains late penalties and adjustments to the student. A penalty's size could reveal the results of hidden tests.
+fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
+    let mut shown = row.clone();
+    shown.late.retain(|_, _| hidden.is_empty());
+    shown.policy_remarks().iter().map(|remark| single_line(remark)).collect()
 }
 
 fn json(value: &impl serde::Serialize) -> Result<String, CliError> {

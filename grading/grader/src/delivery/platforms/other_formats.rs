@@ -1,9 +1,9 @@
 //! The simpler export formats: PrairieLearn, Autolab, Classroom 50 and CodeGrade.
 
-use super::MAX_OUTPUT_CHARS;
+use super::{MAX_OUTPUT_CHARS, policy_lines};
 use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
-use crate::grades::record::{Points, Status, TestResult, format_points};
+use crate::grades::record::{Points, Status, TestResult, format_points, labs};
 use jiff::Timestamp;
 use labs::error::CliError;
 use serde_json::{Value, json};
@@ -39,8 +39,9 @@ pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
     });
     let score = (all / most).clamp(0.0, 1.0);
     let mut told = json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
-    if let ceilings @ [_, ..] = &row.student.ceiling_messages(hidden)[..] {
-        told["message"] = json!(ceilings.join("\n"));
+    if let remarks @ [_, ..] = &[row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat()[..]
+    {
+        told["message"] = json!(remarks.join("\n"));
     }
     told
 }
@@ -56,11 +57,34 @@ pub(super) fn autolab(row: &Row, hidden: &BTreeSet<String>) -> String {
         out.push_str(&format!("{name}: {word}\n"));
         why.lines().for_each(|line| out.push_str(&format!("  {line}\n")));
     }
-    row.student.ceiling_messages(hidden).iter().for_each(|sentence| out.push_str(&format!("{sentence}\n")));
-    let parts = row.student.parts.keys().map(|part| (part, row.points(part)));
-    let scores: BTreeMap<&String, f64> =
-        parts.filter(|(_, points)| points.open == 0.0).map(|(part, points)| (part, points.points)).collect();
+    let remarks = [row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat();
+    remarks.iter().for_each(|sentence| out.push_str(&format!("{sentence}\n")));
+    let scores = scores_by_part(row);
     format!("{out}{}\n", json!({ "scores": scores }))
+}
+
+/// Returns the points of each part that is fully graded. Autolab has no place for an adjustment to a lab or the total, so
+/// that is spread over the parts, from the last one backwards, as far as their ranges allow.
+fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
+    let mut parts: BTreeMap<&String, Points> =
+        row.student.parts.keys().map(|part| (part, row.points(part))).collect();
+    for scope in labs([&row.student]).into_iter().chain([""]) {
+        let mut own: Vec<&mut Points> = parts
+            .iter_mut()
+            .rev()
+            .filter(|(part, _)| part.starts_with(scope))
+            .map(|(_, points)| points)
+            .collect();
+        let mut rest = row.points(scope).points - own.iter().map(|part| part.points).sum::<f64>();
+        own.sort_by_key(|part| part.open > 0.0);
+        for part in &mut own {
+            let share = rest.clamp(-part.points.max(0.0), (part.most - part.points).max(0.0));
+            (part.points, rest) = (part.points + share, rest - share);
+        }
+        own.into_iter().take(1).for_each(|part| part.points += rest);
+    }
+    let graded = parts.into_iter().filter(|(_, part)| part.open == 0.0);
+    graded.map(|(name, part)| (name, (part.points * 100.0).round() / 100.0)).collect()
 }
 
 /// Returns `result.json`, with points as whole numbers. The runner identifies the submission with environment
@@ -90,6 +114,14 @@ pub(super) fn classroom50(
             "max-score": whole(result.worth)?,
         }));
     }
+    // Ceilings, penalties and adjustments can produce fractions that are not in the rubric.
+    let score = all.points.floor().max(0.0);
+    if score != all.points {
+        note!(
+            "Classroom 50 accepts only whole points from zero up, so {} is written as {score}",
+            format_points(all.points)
+        );
+    }
     let of = |name: &str| variable(name).unwrap_or_default();
     Ok(json!({
         "schema": "classroom50/result/v1",
@@ -100,8 +132,7 @@ pub(super) fn classroom50(
         "release": of("RELEASE_URL"),
         "review": of("REVIEW_URL"),
         "datetime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        // Capping can produce fractions that are not in the rubric, such as half of 25 points.
-        "score": whole(if row.student.is_limited() { all.points.floor() } else { all.points })?,
+        "score": whole(score)?,
         "max-score": whole(all.most)?,
         "tests": tests,
     }))

@@ -1,0 +1,45 @@
+//! `submission_metadata.json`: when Gradescope received a submission, and whether its students have an extension there.
+
+use crate::grades::member::{Member, Timing};
+use crate::intake::{Submitted, TimeSource};
+use crate::people::{Extension, Length, Person, Rubric};
+use jiff::Timestamp;
+use serde_json::Value;
+
+/// The name of the file, which is next to the submission.
+pub(super) const FILE: &str = "submission_metadata.json";
+
+/// Returns the submitter, with the timing of these parts. Without usable metadata, the time is unknown.
+pub fn member<'a>(
+    id: &str,
+    metadata: &[u8],
+    rubric: &Rubric,
+    parts: impl Iterator<Item = &'a String>,
+) -> Member {
+    let metadata: Value = serde_json::from_slice(metadata).unwrap_or_default();
+    let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
+    let submitted = time(&metadata["created_at"]).map(|time| Submitted {
+        time,
+        source: TimeSource::Platform,
+        commit: None,
+    });
+    // Each user has a copy of the assignment, with a due date that includes their extension.
+    let usual = time(&metadata["assignment"]["due_date"]);
+    let own = metadata["users"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|user| time(&user["assignment"]["due_date"]));
+    let extension = |due| Extension { scope: String::new(), length: Length::Until(due) };
+    let person = Person {
+        extensions: own.filter(|due| Some(*due) > usual).map(extension).collect(),
+        ..Person::default()
+    };
+    let mut member = Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };
+    for part in parts {
+        if let Some(timing) = Timing::new(rubric, part, &person, submitted.clone()) {
+            member.set_timing(part, timing);
+        }
+    }
+    member
+}

@@ -1,0 +1,271 @@
+//! The members of a class as the grades folder records them: whose submission counts, and when it was due.
+
+use crate::grades::store::Store;
+use crate::intake::{Platform, Submission, Submitted};
+use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
+use labs::error::CliError;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The file that lists the class members and their submissions, as of the last run.
+pub(crate) const PEOPLE: &str = "people.json";
+
+/// A student in the class.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Member {
+    /// The student's ID in the course.
+    pub id: String,
+    /// Their name; empty if unknown.
+    #[serde(default)]
+    pub name: String,
+    /// Their email address; empty if unknown.
+    #[serde(default)]
+    pub email: String,
+    /// The student's section; empty if none.
+    #[serde(default)]
+    pub section: String,
+    /// The student's group; empty if none.
+    #[serde(default)]
+    pub group: String,
+    /// The student's other IDs and logins, such as a Canvas ID.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also: Vec<String>,
+    /// The submission that counts toward the student's grade; `None` if they submitted nothing.
+    pub submission: Option<String>,
+    /// Maps each part that was graded from a different submission to that submission's ID. These parts were graded
+    /// before the student's group or submission name changed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earlier: BTreeMap<String, String>,
+    /// The parts that were submitted late, and by how many seconds if the platform reports it.
+    #[serde(default)]
+    pub late: BTreeMap<String, Option<i64>>,
+    /// The deadlines that applied to the late parts when they were graded.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub due: BTreeMap<String, Timestamp>,
+    /// For each part with a deadline: when it was due for this student, and when it was handed in.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub timing: BTreeMap<String, Timing>,
+    /// The student's own number of late days for the term, instead of the course's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_late_days: Option<u64>,
+}
+
+/// When a part was due, and when it was handed in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Timing {
+    /// The course's deadline.
+    pub deadline: Timestamp,
+    /// The student's deadline, including extensions and the grace period.
+    pub due: Timestamp,
+    /// When the work that counts was handed in; `None` if that is unknown.
+    pub submitted: Option<Submitted>,
+    /// Whether that work is not the student's newest.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_earlier_attempt: bool,
+}
+
+impl Timing {
+    /// Returns the timing of a part for this person; `None` if the part has no deadline.
+    pub fn new(rubric: &Rubric, part: &str, person: &Person, submitted: Option<Submitted>) -> Option<Timing> {
+        let deadline = *rubric.deadlines.get(part)?;
+        let due = person.deadline(part, deadline, &rubric.time_zone()).checked_add(rubric.grace);
+        Some(Timing { deadline, due: due.unwrap_or(Timestamp::MAX), submitted, is_earlier_attempt: false })
+    }
+}
+
+impl Member {
+    /// Converts the member to a [`Person`] for lookup by name.
+    pub(crate) fn person(&self) -> Person {
+        Person {
+            id: self.id.clone(),
+            name: self.name.clone(),
+            email: self.email.clone(),
+            group: self.group.clone(),
+            other_ids: self.also.clone(),
+            ..Person::default()
+        }
+    }
+
+    /// Records when a part was due and when it was handed in, and with that whether it is late.
+    pub fn set_timing(&mut self, part: &str, timing: Timing) {
+        self.forget_timing(part);
+        let delay =
+            timing.submitted.as_ref().map(|submitted| submitted.time.duration_since(timing.due).as_secs());
+        if let Some(delay) = delay.filter(|delay| *delay > 0) {
+            self.late.insert(part.to_owned(), Some(delay));
+            self.due.insert(part.to_owned(), timing.deadline);
+        }
+        self.timing.insert(part.to_owned(), timing);
+    }
+
+    /// Records whether this submission is late for a part.
+    pub(crate) fn record_submission(
+        &mut self,
+        part: &str,
+        person: &Person,
+        submission: &Submission,
+        rubric: &Rubric,
+    ) {
+        self.forget_timing(part);
+        let timing = Timing::new(rubric, part, person, submission.submitted());
+        let is_measured = timing.is_some() && submission.submitted_at.is_some();
+        // Canvas says whether a submission is late, so one that it does not mark is not reported as having no time.
+        if let Some(timing) = timing.filter(|_| is_measured || submission.platform != Platform::Canvas) {
+            self.set_timing(part, timing);
+        }
+        if submission.marked_late && !is_measured {
+            self.late.insert(part.to_owned(), None);
+            self.due.extend(rubric.deadlines.get(part).map(|deadline| (part.to_owned(), *deadline)));
+        }
+    }
+
+    fn forget_timing(&mut self, part: &str) {
+        self.late.remove(part);
+        self.due.remove(part);
+        self.timing.remove(part);
+    }
+
+    /// Returns the deadline that a part had for everybody.
+    pub(crate) fn course_deadline(&self, part: &str, rubric: &Rubric) -> Option<Timestamp> {
+        let timing = self.timing.get(part).map(|timing| &timing.deadline);
+        timing.or(self.due.get(part)).or(rubric.deadlines.get(part)).copied()
+    }
+
+    /// Returns how many days late a part is; 0 if that is unknown.
+    pub(crate) fn days_late(&self, part: &str, rubric: &Rubric) -> u64 {
+        let Some(Some(seconds)) = self.late.get(part) else { return 0 };
+        // Earlier versions stored neither extensions nor, at first, deadlines.
+        let due = self.timing.get(part).map(|timing| timing.due).or(self.due.get(part).copied());
+        let zone = if due.is_some() { rubric.time_zone() } else { TimeZone::UTC };
+        let due = due.unwrap_or_default();
+        days_late(&zone, due, due.checked_add(SignedDuration::from_secs(*seconds)).unwrap_or(Timestamp::MAX))
+    }
+
+    /// Returns the number of late days that this student has for the term.
+    pub(crate) fn budget(&self, rubric: &Rubric) -> Option<u64> {
+        self.own_late_days.or(rubric.late_days)
+    }
+
+    /// Returns the submission that counts for a part.
+    pub(crate) fn submission_for(&self, part: &str) -> Option<&String> {
+        self.earlier.get(part).or(self.submission.as_ref())
+    }
+
+    /// Returns the student's ID and, if known, name, for messages to instructors.
+    pub fn display_name(&self) -> String {
+        if self.name.is_empty() || self.name == self.id {
+            self.id.clone()
+        } else {
+            format!("{} ({})", self.id, self.name)
+        }
+    }
+
+    /// Returns every submission that counts for this student in at least one part.
+    pub fn submissions(&self) -> impl Iterator<Item = &String> {
+        self.submission.iter().chain(self.earlier.values())
+    }
+}
+
+/// Returns the students, followed by a stand-in for the owner of each submission that counts for none of them. Those get
+/// a grade too, by the same rules.
+pub(crate) fn with_unlisted(linked: &MatchedClass, submissions: &[Submission]) -> Vec<MatchedStudent> {
+    // A submission with the ID of a student for whom another one counts is that student's earlier work.
+    let is_listed = |id: &String| {
+        let mut students = linked.people.iter();
+        students.any(|student| {
+            student.submission.as_ref().is_some_and(|own| own == id || student.person.id == *id)
+        })
+    };
+    let unlisted = submissions.iter().map(|submission| &submission.id).filter(|id| !is_listed(id));
+    let stand_in = |id: &String| MatchedStudent {
+        person: Person { id: id.clone(), ..Person::default() },
+        submission: Some(id.clone()),
+    };
+    linked.people.iter().cloned().chain(unlisted.map(stand_in)).collect()
+}
+
+/// Returns the members after a run that grades these parts. What is known about other parts is preserved.
+pub(super) fn update(
+    store: &Store,
+    rubric: &Rubric,
+    linked: &MatchedClass,
+    submissions: &[Submission],
+    parts: &[String],
+) -> Result<Vec<Member>, CliError> {
+    let before: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
+    let mut members = Vec::new();
+    for MatchedStudent { person, submission: id } in with_unlisted(linked, submissions) {
+        let namesakes = before.iter().filter(|member| member.id == person.id);
+        let known = namesakes.min_by_key(|member| member.submission != id);
+        // Until now, the submission may have counted for nobody in the class list.
+        let unlisted =
+            || before.iter().find(|member| Some(&member.id) == id.as_ref() && member.submission == id);
+        let Member { late, due, timing, .. } =
+            known.filter(|known| known.submission.is_some()).or_else(unlisted).cloned().unwrap_or_default();
+        let mut member = Member {
+            id: person.id.clone(),
+            name: person.name.clone(),
+            email: person.email.clone(),
+            section: person.section.clone(),
+            group: person.group.clone(),
+            also: person.other_ids.clone(),
+            submission: id.clone().or_else(|| known?.submission.clone()),
+            earlier: match (known, &id) {
+                (Some(known), Some(now)) => earlier_submissions(store, known, now, parts, linked)?,
+                (Some(known), None) => known.earlier.clone(),
+                _ => BTreeMap::new(),
+            },
+            late,
+            due,
+            timing,
+            own_late_days: person.late_days,
+        };
+        let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
+        for part in parts {
+            let known = member.timing.get(part).and_then(|timing| timing.submitted.clone());
+            if let Some(submission) = submission {
+                member.record_submission(part, &person, submission, rubric);
+            } else if let Some(timing) =
+                known.and_then(|known| Timing::new(rubric, part, &person, Some(known)))
+            {
+                // An extension also applies to what was graded from an earlier download.
+                member.set_timing(part, timing);
+            }
+        }
+        members.push(member);
+    }
+    // Students who submitted nothing this time and are missing from the class list keep their previous grades.
+    let is_gone = |old: &Member| {
+        old.submission.is_some()
+            && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
+    };
+    let gone: Vec<Member> = before.iter().filter(|old| is_gone(old)).cloned().collect();
+    Ok([members, gone].concat())
+}
+
+/// Returns the parts that this run does not grade and that were graded from a submission other than `now`.
+fn earlier_submissions(
+    store: &Store,
+    known: &Member,
+    now: &str,
+    parts: &[String],
+    linked: &MatchedClass,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let graded = store.student(now)?.unwrap_or_default().parts;
+    let mut earlier = BTreeMap::new();
+    for id in known.submissions().filter(|id| *id != now) {
+        let is_others = linked.people.iter().any(|one| one.submission.as_ref() == Some(id));
+        for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
+            let counted = known.submission_for(&part) == Some(id);
+            // If the submission now belongs to another student, it was matched to this student by mistake. It is kept
+            // only if there is no other result.
+            let is_mismatch = is_others && graded.contains_key(&part);
+            if counted && !parts.contains(&part) && !is_mismatch {
+                earlier.insert(part, id.clone());
+            }
+        }
+    }
+    Ok(earlier)
+}

@@ -1,0 +1,85 @@
+//! Copies what git needs out of the first `.git` folder in an archive.
+//!
+//! Invariant: only objects are written to disk, under names that consist of hexadecimal digits. Branches stay in memory.
+
+use super::names;
+use super::repository::Repository;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use tempfile::TempDir;
+
+/// The most that is copied. A repository that is larger has no history here.
+const MAX_BYTES: u64 = 256 * 1024 * 1024;
+
+#[derive(Default)]
+pub(super) struct ArchivedGit {
+    /// The path up to and including `.git`.
+    root: Vec<String>,
+    /// `HEAD`, `packed-refs`, `shallow` and the branches.
+    texts: BTreeMap<String, String>,
+    folder: Option<TempDir>,
+    bytes: u64,
+}
+
+fn is_object(path: &[String]) -> bool {
+    let is_hex = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let [objects, folder, name] = path else { return false };
+    let pack = name.strip_prefix("pack-").and_then(|name| name.split_once('.'));
+    let is_pack =
+        folder == "pack" && pack.is_some_and(|(id, kind)| is_hex(id) && ["pack", "idx"].contains(&kind));
+    objects == "objects" && (is_pack || (is_hex(folder) && is_hex(name)))
+}
+
+impl ArchivedGit {
+    /// Whether this file is needed.
+    pub(super) fn wants(&mut self, path: &[String]) -> bool {
+        let Some(at) = path.iter().position(|name| name == ".git") else { return false };
+        let (root, inside) = path.split_at(at + 1);
+        let name = inside.join("/");
+        let is_text =
+            ["HEAD", "packed-refs", "shallow"].contains(&name.as_str()) || name.starts_with("refs/heads/");
+        if self.root.is_empty() && (is_text || is_object(inside)) {
+            self.root = root.to_vec();
+        }
+        self.root == root && (is_text || is_object(inside)) && self.bytes <= MAX_BYTES
+    }
+
+    /// Copies a file that is [wanted](Self::wants).
+    pub(super) fn copy(&mut self, path: &str, reader: &mut dyn Read) -> io::Result<()> {
+        const MAX_TEXT_BYTES: u64 = 1024 * 1024;
+        let path = names::split_path(path).0.split_off(self.root.len());
+        if !is_object(&path) {
+            let text = io::read_to_string(reader.take(MAX_TEXT_BYTES))?;
+            self.bytes += text.len() as u64;
+            self.texts.insert(path.join("/"), text);
+            return Ok(());
+        }
+        let folder = match &self.folder {
+            Some(folder) => folder,
+            None => self.folder.insert(tempfile::tempdir()?),
+        };
+        let parent = folder.path().join("objects").join(&path[1]);
+        fs::create_dir_all(&parent)?;
+        let mut limited = reader.take(MAX_BYTES + 1 - self.bytes);
+        self.bytes += io::copy(&mut limited, &mut File::create(parent.join(&path[2]))?)?;
+        Ok(())
+    }
+
+    /// Opens the copy at the commit that is checked out.
+    pub(super) fn open(&self) -> Option<Repository> {
+        let (folder, head) = (self.folder.as_ref()?.path(), self.texts.get("HEAD")?.trim());
+        let commit = match head.strip_prefix("ref: ") {
+            Some(branch) => self.texts.get(branch).map(String::as_str).or_else(|| {
+                self.texts
+                    .get("packed-refs")?
+                    .lines()
+                    .find_map(|line| line.strip_suffix(branch)?.strip_suffix(' '))
+            })?,
+            None => head,
+        };
+        fs::write(folder.join("HEAD"), commit).ok()?;
+        fs::write(folder.join("shallow"), self.texts.get("shallow").map_or("", String::as_str)).ok()?;
+        Repository::open(folder).ok().filter(|_| self.bytes <= MAX_BYTES)
+    }
+}

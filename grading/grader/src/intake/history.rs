@@ -1,0 +1,66 @@
+//! The earlier versions of a submission that is a git repository, or an archive with one.
+
+use super::archived_git::ArchivedGit;
+use super::repository::Repository;
+use super::{ExtractedFiles, Location, Piece, Platform, Submission, Submitted, TimeSource, choose, unpack};
+use labs::student_files::StudentFiles;
+
+/// The commits of a submission.
+pub struct History {
+    repository: Repository,
+    /// The objects that were copied out of an archive.
+    _copy: Option<ArchivedGit>,
+}
+
+impl History {
+    /// Returns the history of a submission whose time is a commit's date. A platform's time cannot be forged, so commits
+    /// do not compete with it.
+    pub fn of(submission: &Submission, list: &StudentFiles) -> Option<History> {
+        submission.submitted().filter(|submitted| submitted.source == TimeSource::Commit)?;
+        let on_disk = match &submission.pieces[..] {
+            [Piece { place: Location::Disk(path), .. }] => Repository::at(path),
+            _ => None,
+        };
+        on_disk
+            .map(|repository| History { repository, _copy: None })
+            .or_else(|| History::inside(submission, list))
+    }
+
+    /// Returns the history of a repository inside a submission, if its last commit has the files that are graded.
+    fn inside(submission: &Submission, list: &StudentFiles) -> Option<History> {
+        let mut seen = unpack::collector(list);
+        seen.git = Some(ArchivedGit::default());
+        submission.pieces.iter().for_each(|piece| unpack::read_piece(&mut seen, piece));
+        let copy = seen.git.take()?;
+        let history = History { repository: copy.open()?, _copy: Some(copy) };
+        let committed = history.files(&history.repository.commit, list)?.files;
+        (committed == super::extract(submission, list).files).then_some(history)
+    }
+
+    /// Returns the commits of the branch itself, and then all its ancestors. Either may have the version that a student
+    /// had at some time: the second also contains merged branches, but those may be the instructor's.
+    pub fn lines(&self) -> [Vec<Submitted>; 2] {
+        [true, false].map(|first_parent| self.repository.commits(first_parent))
+    }
+
+    /// Returns the student files of a commit; `None` if it has none, or cannot be read.
+    pub fn files(&self, commit: &str, list: &StudentFiles) -> Option<ExtractedFiles> {
+        let mut seen = unpack::collector(list);
+        self.repository.read(commit, &mut seen).ok()?;
+        Some(choose::choose(seen, list)).filter(|files| files.review_reason.is_none())
+    }
+}
+
+impl Submission {
+    /// Gives a submission without a time the date of the last commit of a repository inside it.
+    pub fn find_time_inside(&mut self, list: &StudentFiles) {
+        // Canvas says whether a submission is late.
+        if self.submitted_at.is_none()
+            && self.platform != Platform::Canvas
+            && let Some(time) =
+                History::inside(self, list).and_then(|history| history.repository.last_commit_time())
+        {
+            self.set_time(time, TimeSource::Commit);
+        }
+    }
+}

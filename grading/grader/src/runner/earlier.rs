@@ -1,0 +1,136 @@
+//! Decides which earlier versions of a late submission are graded too.
+//!
+//! For each part, those are the last version before its deadline, and the last one of each late day. A version is skipped
+//! if it could not count even with full points.
+
+use crate::grades::attempts::Attempt;
+use crate::grades::member::Member;
+use crate::grades::record::{PartResult, Points, Status, Student};
+use crate::intake::{Submitted, TimeSource};
+use crate::people::{Rubric, add_days, days_late};
+use jiff::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The last late day whose version is graded.
+const MAX_LATE_DAYS: u64 = 60;
+
+/// The deadlines of one part of a submission. The members of a team may have different ones.
+struct Deadlines<'a> {
+    rubric: &'a Rubric,
+    /// Includes the course's own, so that an extension only adds candidates.
+    due: BTreeSet<Timestamp>,
+    /// The most late days that a member has.
+    budget: u64,
+}
+
+impl<'a> Deadlines<'a> {
+    /// Returns the deadlines that these members have for a part of a submission; `None` if there are none.
+    fn new(rubric: &'a Rubric, members: &[Member], submission: &str, part: &str) -> Option<Deadlines<'a>> {
+        let owners = members.iter().filter(|member| member.submission.as_deref() == Some(submission));
+        let timings = owners.clone().filter_map(|member| member.timing.get(part));
+        let due: BTreeSet<_> =
+            timings.flat_map(|timing| [timing.deadline + rubric.grace, timing.due]).collect();
+        let budget = owners.filter_map(|member| member.budget(rubric)).max().unwrap_or(0);
+        (!due.is_empty()).then_some(Deadlines { rubric, due, budget })
+    }
+
+    /// Selects from the versions in each line of development, oldest first. `newest` is when the submission was handed in.
+    fn candidates(&self, lines: &[Vec<Submitted>], newest: Timestamp) -> Vec<Submitted> {
+        let zone = self.rubric.time_zone();
+        let last_day =
+            if self.rubric.late.is_some() { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
+        let mut found = Vec::new();
+        for due in &self.due {
+            for end in
+                (0..=last_day).map(|days| add_days(&zone, *due, days as f64)).take_while(|end| *end < newest)
+            {
+                // Of commits from the same second, git lists the newest first.
+                let last = |line: &Vec<Submitted>| {
+                    line.iter()
+                        .rev()
+                        .filter(|version| version.time <= end)
+                        .max_by_key(|version| version.time)
+                        .cloned()
+                };
+                found.extend(lines.iter().filter_map(last));
+            }
+        }
+        found.sort_by(|one, other| (one.time, &one.commit).cmp(&(other.time, &other.commit)));
+        found.dedup();
+        found
+    }
+
+    /// Whether a version from this time can matter, given the results of an even earlier one and of the newest one.
+    fn may_improve(
+        &self,
+        time: Timestamp,
+        (earlier_time, earlier): (Timestamp, &PartResult),
+        newest: &PartResult,
+    ) -> bool {
+        let mut alone = Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
+        alone.apply_rubric(self.rubric);
+        let Points { points, most, .. } = alone.points("");
+        let statuses =
+            |result: &PartResult| result.results.iter().map(|test| test.status).collect::<Vec<_>>();
+        // If all work since the deadline has changed nothing, assume that part of it has not either. That is only assumed
+        // for the course's deadline, so that an extension never removes a candidate.
+        let is_unchanged = points > 0.0
+            && self.due.first().is_some_and(|due| earlier_time <= *due)
+            && statuses(earlier) == statuses(newest)
+            && !statuses(earlier).contains(&Status::NotGraded);
+        let after_penalty = |points, due: Option<&Timestamp>, time, free_days| {
+            let days = due
+                .map_or(0, |due| days_late(&self.rubric.time_zone(), *due, time))
+                .saturating_sub(free_days);
+            self.rubric.late.map_or(points, |rule| rule.apply_days(points, most, days))
+        };
+        let at_best = after_penalty(most, self.due.last(), time, self.budget);
+        !is_unchanged && points < most && at_best > after_penalty(points, self.due.first(), earlier_time, 0)
+    }
+}
+
+/// Grades the versions that may count instead of the newest one, and returns them, oldest first. `lines` are the
+/// submission's lines of development. `grade` returns a version's results in these parts, or `None` if it has no files.
+///
+/// # Errors
+/// Returns the first error of `grade`.
+pub fn grade_versions<E>(
+    rubric: &Rubric,
+    members: &[Member],
+    newest: &Attempt,
+    lines: &[Vec<Submitted>],
+    mut grade: impl FnMut(&Submitted, &[String]) -> Result<Option<Student>, E>,
+) -> Result<Vec<Attempt>, E> {
+    let Student { id, parts: results } = &newest.results;
+    let deadlines = |part: &String| Some((part.clone(), Deadlines::new(rubric, members, id, part)?));
+    let deadlines: BTreeMap<String, Deadlines<'_>> = results.keys().filter_map(deadlines).collect();
+    let mut versions: BTreeMap<_, (Submitted, Vec<String>)> = BTreeMap::new();
+    for (part, deadlines) in &deadlines {
+        for version in deadlines.candidates(lines, newest.submitted.time) {
+            let key = (version.time, version.commit.clone());
+            versions.entry(key).or_insert((version, Vec::new())).1.push(part.clone());
+        }
+    }
+    let mut attempts: Vec<Attempt> = Vec::new();
+    for (version, mut parts) in versions.into_values() {
+        parts.retain(|part| {
+            let mut before =
+                attempts.iter().filter_map(|old| Some((old.submitted.time, old.results.parts.get(part)?)));
+            before.all(|before| deadlines[part].may_improve(version.time, before, &results[part]))
+        });
+        if !parts.is_empty()
+            && let Some(results) = grade(&version, &parts)?
+        {
+            attempts.push(Attempt { submitted: version, results });
+        }
+    }
+    Ok(attempts)
+}
+
+/// Whether an attempt from an earlier run is still an earlier version of this submission, with a time as reliable as its
+/// own. `has_same_files` is whether the two are identical.
+pub(super) fn still_applies(stored: &Attempt, newest: &Submitted, has_same_files: bool) -> bool {
+    let is_overruled = stored.submitted.source == TimeSource::Commit && newest.source != TimeSource::Commit;
+    let is_corrected = newest.source == TimeSource::List && has_same_files;
+    stored.submitted.time < newest.time && !is_overruled && !is_corrected
+}

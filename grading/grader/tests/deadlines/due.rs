@@ -1,0 +1,139 @@
+//! When work is due: dates, the rubric, and extensions.
+
+use super::{berlin, class_list, rubric, try_rubric};
+use crate::intake::random;
+use grader::delivery::bundle::metadata;
+use jiff::Timestamp;
+
+const COURSE: &str = "[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n";
+
+fn deadline(text: &str) -> Result<Timestamp, String> {
+    try_rubric(&format!("deadline = {text:?}")).map(|rubric| rubric.deadlines["lab2a"])
+}
+
+#[test]
+fn no_part_of_a_date_is_dropped() {
+    for (text, expected) in [
+        ("2026-10-01 23:59 America/New_York", "2026-10-02T03:59:00Z"),
+        ("2026-10-01T23:59:00[Asia/Tokyo]", "2026-10-01T14:59:00Z"),
+        ("2026-10-01 23:59 UTC-12", "2026-10-02T11:59:00Z"),
+        ("2026-10-01 23:59 CEST", "2026-10-01T21:59:00Z"),
+        ("Oct 1st, 2026 at 12:05 a.m.", "2026-09-30T22:05:00Z"),
+        ("Donnerstag, 1. Oktober 2026, 23:59 Uhr", "2026-10-01T21:59:00Z"),
+    ] {
+        assert_eq!(deadline(text).map(|time| time.to_string()).as_deref(), Ok(expected), "{text}");
+    }
+    for (text, cause) in [
+        ("2026-10-01 23:59 PST", "`PST` is not"),
+        ("2026-10-01 23:59 Europe/Nowhere", "`Europe/Nowhere` is not"),
+        ("2026-10-01T23:59:00+05:00[Europe/Berlin]", "does not match"),
+        ("Friday, 1 October 2026, 23:59", "does not match"),
+        ("01/10/2026 23:59", "which number is the month"),
+    ] {
+        let error = deadline(text).expect_err(text);
+        assert!(error.contains(cause), "{text}: {error}");
+    }
+}
+
+#[test]
+fn dates_survive_every_format_and_damage_causes_no_panic() {
+    const FORMATS: [&str; 6] = [
+        "%Y-%m-%dT%H:%M:%S%:z",
+        "%Y-%m-%d %H:%M:%S %z",
+        "%A, %-d %B %Y, %-I:%M %p %:z",
+        "%b %-d, %Y %I:%M%P GMT%:z",
+        "%d.%m.%Y %H:%M %z",
+        "%Y/%m/%d %H:%M%:z[%Q]",
+    ];
+    let mut random = random(70);
+    for _ in 0..1_000 {
+        let time =
+            Timestamp::from_second(1_700_000_040 + 60 * random(3_000_000) as i64).expect("it is in range");
+        let zone = ["Europe/Berlin", "America/St_Johns", "Asia/Kathmandu"][random(3)];
+        let mut text = time.in_tz(zone).expect("the zone exists").strftime(FORMATS[random(6)]).to_string();
+        assert_eq!(deadline(&text), Ok(time), "{text}");
+        let at = random(text.len());
+        text.replace_range(at..=at, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
+        assert!(
+            deadline(&text).err().is_none_or(|error| error.starts_with("line 2: expected the date")),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn the_rubric_takes_a_lab_wherever_it_takes_a_part() {
+    let rubric = rubric(
+        "hidden = [\"Lab 3\"]\n[deadline]\nlab2b = 2026-10-08T12:00:00\nlab2 = 2026-10-01T12:00:00\n\
+         [points]\nlab2 = 50\nlab2a = 30\n",
+    );
+    assert_eq!(rubric.hidden.len(), 5);
+    assert_eq!(rubric.deadlines["lab2a"], berlin("2026-10-01 12:00"));
+    assert_eq!(rubric.deadlines["lab2b"], berlin("2026-10-08 12:00"));
+    assert_eq!([rubric.points["lab2a_00"], rubric.points["lab2b_00"]], [6.0, 4.0]);
+    assert!(try_rubric("grace = 15").expect_err("it has no unit").contains("`grace = \"15 minutes\"`"));
+}
+
+#[test]
+fn extensions_are_read_in_days_hours_and_dates() {
+    let rubric = rubric(COURSE);
+    let usual = "10-15 23:59";
+    for (title, cell, expected) in [
+        ("Extension (days)", "2", ["10-03 23:59", "10-03 23:59", "10-17 23:59"]),
+        ("late days", "1", ["10-02 23:59", "10-02 23:59", "10-16 23:59"]),
+        ("lab2_extension", "36 h", ["10-03 11:59", "10-03 11:59", usual]),
+        ("Lab 2B extra hours", "12", ["10-01 23:59", "10-02 11:59", usual]),
+        ("Extended deadline for Lab 2", "6 Oct 2026 17:00", ["10-06 17:00", "10-06 17:00", usual]),
+        ("lab3 due", "2026-10-26", ["10-01 23:59", "10-01 23:59", "10-26 23:59"]),
+        ("Fristverlängerung", "30", ["10-31 23:59", "10-31 23:59", "11-14 23:59"]),
+        // An extension never shortens a deadline.
+        ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", usual]),
+    ] {
+        let list = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
+        let due = |person: usize| {
+            super::PARTS
+                .map(|part| list.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
+        };
+        assert_eq!(due(0), expected.map(|time| berlin(&format!("2026-{time}"))), "{title}");
+        assert_eq!(due(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
+        assert!(list.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{list:?}");
+    }
+}
+
+#[test]
+fn a_column_about_deadlines_is_never_dropped_silently() {
+    let rubric = rubric(COURSE);
+    for (title, cell) in [
+        ("Extension reason", "flu"),
+        ("Accommodations", "1.5x"),
+        ("extension", "yes"),
+        ("lab5 extension", "2"),
+    ] {
+        let list = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
+        assert!(list.deadline_notes[0].contains("is not used"), "{list:?}");
+    }
+    let error =
+        class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric).expect_err("it is ambiguous");
+    assert!(
+        error.contains("line 3: invalid date `10/06/2026`: it is unclear which number is the month"),
+        "{error}"
+    );
+}
+
+#[test]
+fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
+    let (rubric, parts) = (rubric(COURSE), super::PARTS.map(str::to_owned));
+    let late = |own_due_date: &str| {
+        let metadata = serde_json::json!({
+            "created_at": "2026-10-02T15:59:00.000000-07:00",
+            "assignment": { "due_date": "2026-10-01T14:59:00.000000-07:00" },
+            "users": [{ "assignment": { "due_date": own_due_date } }],
+        });
+        let member = metadata::member("ana", metadata.to_string().as_bytes(), &rubric, parts.iter());
+        member.late.into_values().flatten().collect::<Vec<_>>()
+    };
+    assert_eq!(late("2026-10-01T14:59:00.000000-07:00"), [25 * 3_600; 2]);
+    assert_eq!(late("2026-10-02T14:59:00.000000-07:00"), [3_600; 2]);
+    let unknown = metadata::member("ana", b"", &rubric, parts.iter());
+    assert!(unknown.late.is_empty() && unknown.timing["lab2a"].submitted.is_none());
+}

@@ -1,0 +1,128 @@
+//! Tests of the late policy: when work was due, when it was handed in, and which version counts.
+
+mod due;
+mod properties;
+mod times;
+mod versions;
+
+use crate::delivery::row;
+use crate::grades::store;
+use grader::grades::attempts::Attempt;
+use grader::grades::gradebook::{Gradebook, Member};
+use grader::grades::record::{Status, Student};
+use grader::grades::store::Store;
+use grader::grades::summary;
+use grader::intake::{Submission, Submitted, TimeSource};
+use grader::people::{self, ClassList, Rubric};
+use grader::runner::earlier::grade_versions;
+use jiff::Timestamp;
+use scenario::line::Listed;
+use std::convert::Infallible;
+
+const PARTS: [&str; 3] = ["lab2a", "lab2b", "lab3a"];
+/// Each part has this many tests, of two points each.
+const TESTS: usize = 5;
+
+fn try_rubric(text: &str) -> Result<Rubric, String> {
+    let test = |part: &str, number| Listed {
+        name: format!("{part}_{number:02}"),
+        part: part.to_owned(),
+        sentence: String::new(),
+        source: String::new(),
+        points: 2,
+        rules: Vec::new(),
+        seeded: true,
+    };
+    let tests: Vec<Listed> =
+        PARTS.iter().flat_map(|part| (0..TESTS).map(move |number| test(part, number))).collect();
+    Rubric::parse(&format!("zone = \"Europe/Berlin\"\n{text}"), &tests)
+}
+
+fn rubric(text: &str) -> Rubric {
+    try_rubric(text).expect("the rubric is valid")
+}
+
+/// Parses a time in the course's zone.
+fn berlin(text: &str) -> Timestamp {
+    let local: jiff::civil::DateTime = text.parse().expect("a time");
+    local.in_tz("Europe/Berlin").expect("the zone exists").timestamp()
+}
+
+fn class_list(text: &str, rubric: &Rubric) -> Result<ClassList, String> {
+    let file = tempfile::NamedTempFile::new().expect("the folder is writable");
+    std::fs::write(&file, text).expect("the folder is writable");
+    ClassList::load_for(file.path(), rubric)
+}
+
+/// A version of Ana's work.
+#[derive(Clone, Copy, Debug)]
+struct Commit {
+    time: Timestamp,
+    /// The number of tests that pass in each of [`PARTS`].
+    passed: [usize; 3],
+}
+
+fn commit(time: &str, passed: [usize; 3]) -> Commit {
+    Commit { time: berlin(time), passed }
+}
+
+impl Commit {
+    fn results(&self, parts: &[String]) -> Student {
+        let mut tests = Vec::new();
+        for (part, passed) in
+            PARTS.iter().zip(self.passed).filter(|(part, _)| parts.iter().any(|own| own == *part))
+        {
+            let status = |number| if number < passed { Status::Passed } else { Status::Failed };
+            tests.extend((0..TESTS).map(|number| (*part, format!("{part}_{number:02}"), status(number))));
+        }
+        let tests: Vec<_> =
+            tests.iter().map(|(part, name, status)| (*part, name.as_str(), 2.0, *status)).collect();
+        let mut student = row("ana", "", "", &tests).student;
+        student.parts.values_mut().for_each(|part| part.files = format!("{:?}", self.passed));
+        student
+    }
+}
+
+/// A grades folder after a run.
+struct Graded {
+    folder: tempfile::TempDir,
+    store: Store,
+    book: Gradebook,
+    /// How many earlier versions were graded.
+    extra_runs: usize,
+}
+
+impl Graded {
+    fn points(&self) -> [f64; 3] {
+        let ana = self.book.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
+        PARTS.map(|part| ana.points(part).points)
+    }
+}
+
+/// Grades Ana's repository as a run does, except that the results of each commit are given. The last commit is the newest.
+fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
+    let parts = PARTS.map(str::to_owned);
+    let last = commits.last().expect("there is a commit");
+    let mut submission = Submission::from_path("ana".as_ref());
+    submission.set_time(last.time, TimeSource::Commit);
+    let newest =
+        Attempt { submitted: submission.submitted().expect("it has a time"), results: last.results(&parts) };
+    let (folder, store) = store(std::slice::from_ref(&newest.results));
+    let submissions = [submission];
+    let linked = people::link(Some(&class_list(list, rubric).expect("the list is valid")), &submissions);
+    Gradebook::save_class(&store, rubric, &linked, &submissions, &parts).expect("the folder is writable");
+    let members: Vec<Member> = store.read_json("people.json").expect("it is readable").expect("it exists");
+    let version = |(index, commit): (usize, &Commit)| Submitted {
+        time: commit.time,
+        source: TimeSource::Commit,
+        commit: Some(format!("{index:08}")),
+    };
+    let line = commits.iter().enumerate().rev().map(version).collect();
+    let Ok(attempts) = grade_versions(rubric, &members, &newest, &[line], |version, parts| {
+        let index: usize = version.commit.as_ref().and_then(|id| id.parse().ok()).expect("a commit");
+        Ok::<_, Infallible>(Some(commits[index].results(parts)))
+    });
+    store.save_attempts("ana", &attempts).expect("the folder is writable");
+    let book = summary::write(&store).expect("the folder is writable");
+    Graded { folder, store, book, extra_runs: attempts.len() }
+}

@@ -1,0 +1,135 @@
+//! Seeded properties of the late policy, for random courses and histories.
+
+use super::{Commit, Graded, PARTS, TESTS, berlin, grade, rubric};
+use crate::grades::text;
+use crate::intake::random;
+use grader::delivery::export::class::markdown_table;
+use grader::delivery::export::gradebook::{Platform, fill};
+use grader::delivery::platforms::{Format, render};
+use grader::grades::record::format_points;
+use grader::grades::summary;
+use grader::people::{Adjustment, Adjustments, Rubric};
+use jiff::SignedDuration;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+const ANA: &str = "id\nana\n";
+
+/// Returns a course whose deadlines are close to a change of the clocks.
+fn course(random: &mut impl FnMut(usize) -> usize) -> Rubric {
+    let late =
+        format!("late = \"{}% a day, at least {}%\"\n", [5, 10, 33, 100][random(4)], [0, 50][random(2)]);
+    let budget = ["", "late-days = 1\n", "late-days = 4\n"][random(3)];
+    let grace = ["", "grace = \"90 minutes\"\n"][random(2)];
+    let deadlines = PARTS.map(|part| format!("{part} = 2026-10-{}T23:59:00\n", 22 + random(4))).concat();
+    rubric(&format!("{late}{budget}{grace}[deadline]\n{deadlines}"))
+}
+
+fn history(random: &mut impl FnMut(usize) -> usize) -> Vec<Commit> {
+    let mut time = berlin("2026-10-20 00:00");
+    let commit = |_| {
+        time += SignedDuration::from_mins(1 + random(3_500) as i64);
+        Commit { time, passed: [(); 3].map(|()| random(TESTS + 1)) }
+    };
+    (0..6).map(commit).collect()
+}
+
+fn total(graded: &Graded) -> f64 {
+    graded.book.rows[0].points("").points
+}
+
+#[test]
+fn an_extension_never_lowers_a_grade() {
+    let mut gains = 0;
+    for seed in 0..300 {
+        let mut random = random(seed);
+        let (rubric, commits) = (course(&mut random), history(&mut random));
+        let column =
+            ["extra days", "lab2 extension (hours)", "lab3a extension", "lab2b extra hours"][random(4)];
+        let length = 1 + random(if column.contains("hours") { 60 } else { 3 });
+        let usual = total(&grade(&rubric, ANA, &commits));
+        let extended = total(&grade(&rubric, &format!("id,{column}\nana,{length}\n"), &commits));
+        assert!(extended >= usual, "seed {seed}: {length} for `{column}` turns {usual} into {extended}");
+        gains += usize::from(extended > usual);
+    }
+    assert!(gains > 50, "only {gains} extensions had an effect");
+}
+
+/// The last version before a deadline replaces those before it, as a resubmission does. So no commit here breaks a test.
+#[test]
+fn handing_in_earlier_never_lowers_a_grade() {
+    let mut gains = 0;
+    for seed in 0..300 {
+        let mut random = random(seed);
+        let (rubric, mut commits) = (course(&mut random), history(&mut random));
+        for index in 1..commits.len() {
+            let before = commits[index - 1].passed;
+            commits[index].passed = before.map(|passed| TESTS.min(passed + random(3)));
+        }
+        let usual = total(&grade(&rubric, ANA, &commits));
+        let (count, by) = (1 + random(commits.len()), SignedDuration::from_mins(random(3_000) as i64));
+        commits[..count].iter_mut().for_each(|commit| commit.time -= by);
+        let earlier = total(&grade(&rubric, ANA, &commits));
+        assert!(earlier >= usual, "seed {seed}: handing in {by:#} earlier turns {usual} into {earlier}");
+        gains += usize::from(earlier > usual);
+    }
+    assert!(gains > 30, "only {gains} changes had an effect");
+}
+
+#[test]
+fn all_exports_agree() {
+    for seed in 0..200 {
+        let mut random = random(seed);
+        let graded = grade(&course(&mut random), ANA, &history(&mut random)[3..]);
+        let part = ["lab2a", "lab2", "lab3a", "total"][random(4)].to_owned();
+        let points = random(13) as f64 / 4.0 - 1.5;
+        let adjustment =
+            Adjustment { id: "ana".to_owned(), part, points, why: "talk".to_owned(), date: None };
+        Adjustments::append(graded.folder.path(), adjustment).expect("the folder is writable");
+        let book = summary::write(&graded.store).expect("the folder is writable");
+        let row = &book.rows[0];
+        let [lab2, lab3, total] = ["lab2", "lab3", ""].map(|name| format_points(row.points(name).points));
+        let check = |what: &str, text: String, expected: String| {
+            assert!(text.contains(&expected), "seed {seed}: {what} lacks `{expected}`:\n{text}");
+        };
+        check("grades.csv", text(&graded.folder, "grades.csv"), format!("ana,{lab2},{lab3},{total},"));
+        check(
+            "the page",
+            text(&graded.folder, "reports/ana.html"),
+            format!("lab2: <b>{lab2}</b> of 20 · lab3: <b>{lab3}</b>"),
+        );
+        check("the job summary", markdown_table(&book), format!("| {lab2} of 20 | {lab3} of 10 |"));
+        let canvas =
+            b"Student,ID,SIS Login ID,Section,Lab 2 (1),Lab 3 (2)\nPoints Possible,,,,20,10\nAna,7,ana,A,,\n";
+        let filled = fill(canvas, Platform::Canvas, &book, &[]).expect("the gradebook is valid").bytes;
+        check("Canvas", String::from_utf8_lossy(&filled).into_owned(), format!("ana,A,{lab2},{lab3}\n"));
+
+        let export = |format| {
+            let text = render(format, row, &BTreeSet::new()).expect("everything is graded");
+            let json = text.lines().last().filter(|_| format == Format::Autolab).unwrap_or(&text);
+            serde_json::from_str::<Value>(json).expect("the output is JSON")
+        };
+        let (gradescope, autolab) = (export(Format::Gradescope), export(Format::Autolab));
+        let tests =
+            gradescope["tests"].as_array().into_iter().flatten().filter_map(|test| test["score"].as_f64());
+        let problems =
+            autolab["scores"].as_object().into_iter().flatten().filter_map(|(_, score)| score.as_f64());
+        let stored: Value = serde_json::from_str(&text(&graded.folder, "grades.json")).expect("it is JSON");
+        for (what, points) in [
+            ("Gradescope", gradescope["score"].as_f64().or(Some(tests.sum()))),
+            ("Autolab", Some(problems.sum())),
+            ("grades.json", stored["students"][0]["points"]["total"]["points"].as_f64()),
+        ] {
+            assert_eq!(points.map(format_points).as_ref(), Some(&total), "seed {seed}: {what}");
+        }
+        // PrairieLearn takes a fraction between 0 and 1, and CodeGrade no negative points.
+        let share = (row.points("").points / 30.0).clamp(0.0, 1.0);
+        let prairielearn = export(Format::Prairielearn)["score"].as_f64().expect("there is a score");
+        assert!((prairielearn - share).abs() < 1e-4, "seed {seed}: {prairielearn} instead of {share}");
+        check(
+            "CodeGrade",
+            export(Format::Codegrade)["points"].to_string(),
+            format!("{}/30", format_points(row.points("").points.max(0.0))),
+        );
+    }
+}

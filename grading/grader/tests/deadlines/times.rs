@@ -1,0 +1,89 @@
+//! When work was handed in: lists of times, attempts, and the dry run.
+
+use super::{PARTS, berlin, class_list, rubric};
+use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, list};
+use grader::commands::dry_run;
+use grader::intake::{TimeSource, extract};
+use grader::people::{self, Times};
+
+const MOODLE: [(&str, &[u8]); 2] = [
+    ("Ana Frost_4711_assignsubmission_file/election.rs", CODE),
+    ("Zoë Quell_4712_assignsubmission_file/election.rs", CODE),
+];
+
+#[test]
+fn reads_times_as_platforms_export_them() {
+    let zone = rubric("").time_zone();
+    let logins: [(&str, &[u8]); 2] = [("afrost/election.rs", CODE), ("zquell/election.rs", CODE)];
+    let class =
+        "id,name,email,login\n1,Ana Frost,ana@example.org,afrost\n2,Zoë Quell,zoe@example.org,zquell\n";
+    let class = class_list(class, &rubric("")).expect("the list is valid");
+    for (download, text) in [
+        (
+            MOODLE,
+            "Identifier,Full name,Status,Last modified (submission),Last modified (grade)\n\
+             Participant 4711,Ana Frost,Submitted,\"Saturday, 3 October 2026, 2:30 PM\",-\n\
+             Participant 4712,Zoë Quell,No submission,-,-\n",
+        ),
+        (
+            MOODLE,
+            "ID;Vollständiger Name;Zuletzt geändert (Abgabe)\nTeilnehmer/in4711;Ana Frost;Samstag, 3. Oktober 2026, 14:30\n",
+        ),
+        (
+            logins,
+            "Name,SID,Email,Status,Submission Time\nAna Frost,1,ana@example.org,Graded,2026-10-03 05:30:00 -0700\n",
+        ),
+        (
+            logins,
+            "assignment_name,github_username,submission_timestamp\nlab,afrost,2026-10-03 12:30:00 UTC\nlab,zquell,\n",
+        ),
+        (logins, "Times of lab 2\n\nid,time\nafrost,2026-10-03 14:30\nafrost,2026-10-01 09:00\n"),
+    ] {
+        let folder = Fixture::with_files(&download);
+        let mut found = folder.find().submissions;
+        let linked = people::link(Some(&class), &found);
+        Times::parse(text, &zone).expect(text).apply(&mut found, &linked);
+        let times: Vec<_> =
+            found.iter().map(|submission| submission.submitted().map(|at| (at.time, at.source))).collect();
+        assert_eq!(times, [Some((berlin("2026-10-03 14:30"), TimeSource::List)), None], "{text}");
+    }
+    for (text, cause) in [
+        ("id,points\nana,3\n", "no column with the times"),
+        ("id,time\nana,2026-10-03\n", "time of day is missing"),
+    ] {
+        assert!(Times::parse(text, &zone).expect_err(text).contains(cause), "{text}");
+    }
+}
+
+#[test]
+fn the_run_says_which_attempt_counts() {
+    let folder = Fixture::with_files(&[
+        ("ana@example.org_9_election.rs", CODE),
+        ("ana@example.org_11_election.rs", CODE),
+    ]);
+    let mut found = folder.find();
+    assert_eq!(files(&extract(&found.submissions[0], &list())), [ELECTION]);
+    assert_note(&found.notes, "`ana@example.org_11_election.rs` was used because it is newer");
+    let text = "email,time\nana@example.org,2026-10-01 09:00\nana@example.org,2026-10-02 09:00\nzoe@example.org,2026-10-02 09:00\n";
+    let linked = people::link(None, &found.submissions);
+    let notes =
+        Times::parse(text, &rubric("").time_zone()).expect(text).apply(&mut found.submissions, &linked);
+    assert_note(&notes, "of which the latest counts, for ana.");
+    assert_note(&notes, "matches no submission for zoe.");
+}
+
+#[test]
+fn the_dry_run_shows_times_deadlines_and_late_days() {
+    let rubric = rubric("[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n");
+    let folder = Fixture::with_files(&MOODLE);
+    let mut found = folder.find();
+    found.submissions[0].set_time(berlin("2026-10-04 12:00"), TimeSource::List);
+    let class = class_list("id,name,lab2 extension\n1,Ana Frost,1\n2,Zoë Quell,\n", &rubric)
+        .expect("the list is valid");
+    let linked = people::link(Some(&class), &found.submissions);
+    let table = dry_run::table_with_deadlines(&found, &linked, &list(), &rubric, &PARTS.map(str::to_owned));
+    let lines: Vec<&str> = table.lines().collect();
+    let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 +02:00 (extended): 2 days \
+                    late; lab3 due 2026-10-15 23:59 +02:00: on time";
+    assert!(lines[0].ends_with(expected) && lines[1].ends_with("no time known"), "{table}");
+}

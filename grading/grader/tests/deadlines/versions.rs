@@ -1,0 +1,122 @@
+//! Which version of a student's work counts, and what it costs.
+
+use super::{commit, grade, rubric};
+use crate::grades::text;
+use grader::grades::gradebook::Gradebook;
+use grader::people::{Adjustment, Adjustments};
+
+const ANA: &str = "id\nana\n";
+const COURSE: &str =
+    "late = \"10% a day\"\n[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n";
+
+#[test]
+fn work_on_later_parts_does_not_make_a_part_late() {
+    let term = [
+        commit("2026-09-30 12:00", [5, 4, 0]),
+        commit("2026-10-05 12:00", [5, 4, 1]),
+        commit("2026-10-14 12:00", [5, 4, 5]),
+    ];
+    let graded = grade(&rubric(COURSE), ANA, &term);
+    assert_eq!((graded.points(), graded.extra_runs), ([10.0, 8.0, 10.0], 1));
+    assert!(graded.book.rows[0].member.late.is_empty());
+    assert!(
+        text(&graded.folder, "reports/ana.html").contains("For lab2a, commit 00000000 of 2026-09-30 10:00")
+    );
+    // The same holds if the later work breaks the part.
+    let broken = [term[0], commit("2026-10-14 12:00", [0, 0, 5])];
+    assert_eq!(grade(&rubric(COURSE), ANA, &broken).points(), [10.0, 8.0, 10.0]);
+}
+
+#[test]
+fn a_part_is_as_late_as_the_work_that_earns_its_points() {
+    let term = [
+        commit("2026-09-30 12:00", [5, 1, 0]),
+        commit("2026-10-03 12:00", [5, 5, 0]),
+        commit("2026-10-14 12:00", [5, 5, 5]),
+    ];
+    let graded = grade(&rubric(COURSE), ANA, &term);
+    assert_eq!(graded.points(), [10.0, 8.0, 10.0]);
+    assert_eq!(graded.book.rows[0].member.late.keys().collect::<Vec<_>>(), ["lab2b"]);
+    assert!(graded.book.time_notes()[0].contains("The grades of ana depend on commit dates"));
+    // A fix that gains less than it costs does not count.
+    let small_fix = [commit("2026-09-30 12:00", [5, 4, 0]), commit("2026-10-05 12:00", [5, 5, 0])];
+    assert_eq!(grade(&rubric(COURSE), ANA, &small_fix).points(), [10.0, 8.0, 0.0]);
+}
+
+#[test]
+fn a_late_day_ends_at_the_deadlines_local_time() {
+    for (deadline, handed_in, expected) in [
+        ("2026-10-24T23:59:00", "2026-10-25 23:30", 9.0),
+        ("2026-10-24T23:59:00", "2026-10-26 00:00", 8.0),
+        ("2027-03-27T23:59:00", "2027-03-28 23:59", 9.0),
+        ("2027-03-27T23:59:00", "2027-03-29 00:30", 8.0),
+    ] {
+        let rubric = rubric(&format!("late = \"10% a day\"\ndeadline = {deadline}"));
+        assert_eq!(grade(&rubric, ANA, &[commit(handed_in, [5; 3])]).points(), [expected; 3], "{handed_in}");
+    }
+}
+
+#[test]
+fn late_days_begin_after_the_grace_period() {
+    let rubric = rubric(&format!("grace = \"15 minutes\"\n{COURSE}"));
+    for (handed_in, expected) in
+        [("2026-10-02 00:14", 10.0), ("2026-10-02 00:15", 9.0), ("2026-10-03 00:10", 9.0)]
+    {
+        assert_eq!(grade(&rubric, ANA, &[commit(handed_in, [5; 3])]).points()[0], expected, "{handed_in}");
+    }
+}
+
+#[test]
+fn a_student_who_is_not_listed_has_the_same_deadline_and_late_days() {
+    let late = [commit("2026-10-04 12:00", [5; 3])];
+    for (budget, expected) in [("", 7.0), ("late-days = 2\n", 9.0)] {
+        let rubric = rubric(&format!("{budget}{COURSE}"));
+        for list in [ANA, "id,extra days\nzoe,9\n"] {
+            assert_eq!(grade(&rubric, list, &late).points(), [expected, expected, 10.0], "{budget} {list}");
+        }
+    }
+}
+
+#[test]
+fn a_students_own_late_days_are_spent_in_the_order_of_the_courses_deadlines() {
+    let rubric = rubric(&format!("late-days = 1\n{COURSE}"));
+    let late = [commit("2026-10-18 12:00", [5; 3])];
+    // The extension makes lab 2 due after lab 3. They are two and three days late.
+    let graded = grade(&rubric, "id,late days,lab2 deadline\nana,3,2026-10-16\n", &late);
+    assert_eq!(graded.points(), [10.0, 10.0, 8.0]);
+    let graded = grade(&rubric, "id,extra late days,lab2 deadline\nana,5,2026-10-16\n", &late);
+    assert_eq!(graded.points(), [10.0; 3]);
+    assert_eq!(graded.book.rows[0].late_days.as_ref().map(|days| (days.all, days.left)), Some((6, 1)));
+}
+
+#[test]
+fn a_small_fix_does_not_use_up_the_late_days_of_the_next_lab() {
+    let rubric = rubric(&format!("late-days = 3\n{COURSE}"));
+    let term = [
+        commit("2026-09-30 12:00", [5, 4, 0]),
+        commit("2026-10-04 12:00", [5, 5, 0]),
+        commit("2026-10-18 12:00", [5; 3]),
+    ];
+    assert_eq!(grade(&rubric, ANA, &term).points(), [10.0, 8.0, 10.0]);
+}
+
+#[test]
+fn a_grade_outside_its_range_is_reported() {
+    for (part, points, expected) in [
+        ("lab2a", 3.0, "ana has 13 points for lab2a, which is more than the maximum of 10"),
+        ("total", -11.0, "ana has -1 points in total, which is less than zero"),
+    ] {
+        let graded = grade(&rubric(""), ANA, &[commit("2026-09-30 12:00", [5, 0, 0])]);
+        assert!(graded.book.rows[0].range_warnings().is_empty());
+        let adjustment = Adjustment {
+            id: "ana".to_owned(),
+            part: part.to_owned(),
+            points,
+            why: "talk".to_owned(),
+            date: None,
+        };
+        Adjustments::append(graded.folder.path(), adjustment).expect("the folder is writable");
+        let warnings = Gradebook::load(&graded.store).expect("it is readable").rows[0].range_warnings();
+        assert_eq!(warnings, [format!("{expected}. Check the adjustments")]);
+    }
+}
