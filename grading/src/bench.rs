@@ -43,6 +43,8 @@ pub struct BenchConfig<'a> {
     pub packages: Vec<String>,
     /// The mutants or variants to run; known in advance so that they can be built together.
     pub changes: &'a [Change<'a>],
+    /// Only scenarios whose names contain one of these are run; all if it is empty.
+    pub scenarios: &'a [String],
     /// Number of seeds for every scenario.
     pub seeds: u64,
     /// Number of parallel jobs; at least 1.
@@ -60,6 +62,7 @@ pub struct TestBench<'a> {
     /// The reference's programs, by package.
     pub reference: BTreeMap<String, Vec<Suite>>,
     combined: Vec<CombinedProgram>,
+    scenarios: Vec<String>,
     /// Only one job compiles at a time while the others run tests. The compiler already uses several processors.
     tree: Mutex<Tree<'a>>,
 }
@@ -67,7 +70,7 @@ pub struct TestBench<'a> {
 impl<'a> TestBench<'a> {
     /// Builds the reference and, where possible, all mutants together; then runs the reference's scenarios.
     pub fn set_up(course: &'a Course, order: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
-        let BenchConfig { packages, changes, seeds, jobs } = order;
+        let BenchConfig { packages, changes, scenarios, seeds, jobs } = order;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
         let (mut reference, mut all, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
         for package in packages {
@@ -77,13 +80,14 @@ impl<'a> TestBench<'a> {
             if programs.is_empty() {
                 programs.push(tree.build_reference(&package)?);
             }
+            programs.iter_mut().for_each(|suites| keep_scenarios(suites, scenarios));
             let suites = programs[0].clone();
             held.extend(programs);
             reference.insert(package, suites);
             all.extend(combined);
         }
         attempt::verify_reference(&held, jobs, seeds)?;
-        Ok(TestBench { reference, combined: all, tree: Mutex::new(tree) })
+        Ok(TestBench { reference, combined: all, scenarios: scenarios.to_vec(), tree: Mutex::new(tree) })
     }
 
     /// Returns the program with this change, and the wall-clock build time in milliseconds.
@@ -92,10 +96,14 @@ impl<'a> TestBench<'a> {
         job: usize,
         (id, package, edits): Change<'_>,
     ) -> Result<(BuildOutcome, u64), CliError> {
-        match self.combined.iter().find_map(|program| program.mutant(id)) {
-            Some((suites, build_ms)) => Ok((BuildOutcome::Suites(suites), build_ms)),
-            None => self.build_edited(job, package, edits),
+        let mut built = match self.combined.iter().find_map(|program| program.mutant(id)) {
+            Some((suites, build_ms)) => (BuildOutcome::Suites(suites), build_ms),
+            None => self.build_edited(job, package, edits)?,
+        };
+        if let BuildOutcome::Suites(suites) = &mut built.0 {
+            keep_scenarios(suites, &self.scenarios);
         }
+        Ok(built)
     }
 
     /// Returns a package's program with these edits applied, and the wall-clock build time in milliseconds. The program
@@ -132,6 +140,12 @@ impl<'a> TestBench<'a> {
             }
         };
         self.reference.iter().map(head).collect()
+    }
+}
+
+fn keep_scenarios(suites: &mut [Suite], texts: &[String]) {
+    for suite in suites.iter_mut().filter(|_| !texts.is_empty()) {
+        suite.scenarios.retain(|scenario| texts.iter().any(|text| scenario.name.contains(text)));
     }
 }
 

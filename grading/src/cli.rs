@@ -85,6 +85,10 @@ pub struct MutantsArguments {
     /// Run seeds 0 to N−1 of each scenario, until one fails.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
+    /// Run only scenarios whose names contain NAME, for example `adversary`, and accept a kill by any of them. Can be
+    /// repeated.
+    #[arg(long, value_name = "NAME")]
+    pub scenario: Vec<String>,
     /// Run every scenario with all seeds, even after a mutant has been killed as expected.
     #[arg(long)]
     pub full: bool,
@@ -142,7 +146,7 @@ pub struct VariantsArguments {
     /// Run this package's scenarios on variants of its dependencies, for example `kvserver` on the raft variants.
     #[arg(long, value_name = "PACKAGE")]
     pub under: Option<String>,
-    /// Run only scenarios whose names start with NAME, for example new ones. Can be repeated.
+    /// Run only scenarios whose names contain NAME, for example new ones. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub scenario: Vec<String>,
     /// Run seeds 0 to N−1 of each scenario, until one fails.

@@ -276,3 +276,27 @@ pub fn select<T>(
     let wanted = |one: &T| asked.is_empty() || asked.iter().any(|asked| fits(one, asked));
     Ok(all.into_iter().filter(wanted).collect())
 }
+
+/// Keeps the mutants or variants whose package has a scenario with one of these texts in its name. Keeps all if there is no
+/// text.
+///
+/// # Errors
+/// Returns an error if a text matches no scenario of their packages.
+pub fn keep_with_scenarios<T>(
+    changes: &mut Vec<T>,
+    package: fn(&T) -> &String,
+    files: &Files,
+    texts: &[String],
+) -> Result<(), CliError> {
+    let names: BTreeMap<String, _> = packages(changes.iter().map(package))
+        .into_iter()
+        .map(|name| (name.clone(), scenarios(files, &name)))
+        .collect();
+    let all: Vec<String> = names.values().flatten().cloned().collect();
+    if let Some(unknown) = texts.iter().find(|text| !all.iter().any(|name| name.contains(*text))) {
+        return Err(CliError::usage(suggest::unknown_prefix(unknown, &all)));
+    }
+    let is_wanted = |name: &String| texts.iter().any(|text| name.contains(text));
+    changes.retain(|change| texts.is_empty() || names[package(change)].iter().any(is_wanted));
+    Ok(())
+}

@@ -17,7 +17,8 @@ use std::process::ExitCode;
 pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let all = corpus::mutants(&course.files)?;
-    let mutants = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
+    let mut mutants = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
+    corpus::keep_with_scenarios(&mut mutants, |mutant| &mutant.package, &course.files, &arguments.scenario)?;
     if arguments.check {
         return check(&course, &mutants);
     }
@@ -25,7 +26,20 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let changes = &Vec::from_iter(mutants.iter().map(Mutant::change));
-    let bench = TestBench::set_up(&course, BenchConfig { packages, changes, seeds, jobs })?;
+    let bench = TestBench::set_up(
+        &course,
+        BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs },
+    )?;
+    if !arguments.scenario.is_empty() {
+        for mutant in mutants.iter_mut().filter(|mutant| mutant.equivalent.is_none()) {
+            let suites = &bench.reference[&mutant.package];
+            mutant.expect = suites
+                .iter()
+                .flat_map(|suite| &suite.scenarios)
+                .map(|scenario| scenario.name.clone())
+                .collect();
+        }
+    }
 
     let json = arguments.format == Format::Json;
     let heads = bench.headers(&course, seeds);

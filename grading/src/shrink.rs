@@ -56,7 +56,8 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     // Each mutant is built alone: a panic is identified by its line number, which other mutants would shift.
-    let bench = TestBench::set_up(&course, BenchConfig { packages, changes: &[], seeds: 1, jobs })?;
+    let bench =
+        TestBench::set_up(&course, BenchConfig { packages, changes: &[], scenarios: &[], seeds: 1, jobs })?;
     let json = arguments.format == Format::Json;
     let bar = parallel::progress_bar(mutants.len(), "mutants");
     let work = |job: usize, mutant: &Mutant| shrink_mutant(&bench, job, mutant, arguments);

@@ -8,9 +8,8 @@ use crate::json_lines::{Finding, Header, Line, VariantLine, VariantVerdict};
 use crate::parallel;
 use labs::cli::Format;
 use labs::error::CliError;
+use labs::fingerprint;
 use labs::run::Suite;
-use labs::{fingerprint, suggest};
-use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -26,27 +25,19 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     let packages = corpus::packages(variants.iter().map(|variant| &variant.package));
     let jobs = bench::jobs(arguments.jobs, variants.len());
     let changes = &Vec::from_iter(variants.iter().map(Variant::change));
-    // With `--scenario`, most of the time would go into checking the reference with the other scenarios.
-    let reference_seeds = if arguments.scenario.is_empty() { seeds } else { 1 };
-    let bench = TestBench::set_up(&course, BenchConfig { packages, changes, seeds: reference_seeds, jobs })?;
+    let bench = TestBench::set_up(
+        &course,
+        BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs },
+    )?;
 
     let json = arguments.format == Format::Json;
-    let mut heads = bench.headers(&course, seeds);
-    for head in &mut heads {
-        head.scenarios.retain(|name| is_wanted(name, &arguments.scenario));
-        head.once.retain(|name| is_wanted(name, &arguments.scenario));
-    }
+    let heads = bench.headers(&course, seeds);
     if json {
         heads.iter().for_each(|head| println!("{}", Line::Variants(head.clone()).to_json()));
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
-        let run = |suites: &[Suite]| {
-            let mut suites = suites.to_vec();
-            let wanted = |one: &Listed| is_wanted(&one.name, &arguments.scenario);
-            suites.iter_mut().for_each(|suite| suite.scenarios.retain(wanted));
-            attempt::run(&suites, seeds, limits)
-        };
+        let run = |suites: &[Suite]| attempt::run(suites, seeds, limits);
         let built = bench.build_change(job, variant.change())?;
         bench::attempt(built, run).map(|tried| result_line(variant, seeds, tried))
     };
@@ -76,20 +67,13 @@ fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<V
     if let Some(package) = &arguments.under {
         variants = variants_for_package(variants, package)?;
     }
-    let packages = corpus::packages(variants.iter().map(|variant| &variant.package));
-    let of = |package: &String| corpus::scenarios(&course.files, package);
-    let names: Vec<String> = packages.iter().flat_map(of).collect();
-    let unknown = |begin: &&String| !names.iter().any(|name| name.starts_with(*begin));
-    if let Some(begin) = arguments.scenario.iter().find(unknown) {
-        return Err(CliError::usage(suggest::unknown_prefix(begin, &names)));
-    }
-    variants.retain(|variant| of(&variant.package).iter().any(|name| is_wanted(name, &arguments.scenario)));
+    corpus::keep_with_scenarios(
+        &mut variants,
+        |variant| &variant.package,
+        &course.files,
+        &arguments.scenario,
+    )?;
     Ok(variants)
-}
-
-/// Returns whether `--scenario` matches a prefix of this scenario's name. Always true if the option was not given.
-fn is_wanted(name: &str, asked: &[String]) -> bool {
-    asked.is_empty() || asked.iter().any(|begin| name.starts_with(begin.as_str()))
 }
 
 /// Returns the raft variants that can also run the scenarios of `package`, which builds on raft.

@@ -9,7 +9,7 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The folders containing code that affects runs and verdicts.
-const CODE_DIRS: [&str; 15] = [
+const CODE_DIRS: [&str; 16] = [
     "kvclient/src/",
     "kvserver/src/",
     "kvserver/tests/labs/",
@@ -17,6 +17,7 @@ const CODE_DIRS: [&str; 15] = [
     "labrpc/sim/src/",
     "labrpc/tokio/src/",
     "labrpc/types/src/",
+    "labs/adversary/src/",
     "labs/monitors/src/",
     "labs/scenario/src/",
     "raft/explore/src/",
@@ -32,10 +33,11 @@ const EXCLUDED: [&str; 4] =
 
 /// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
 /// only meaningful for this code.
-const KIT_DIRS: [&str; 7] = [
+const KIT_DIRS: [&str; 8] = [
     "kvserver/tests/labs/",
     "labrpc/src/",
     "labrpc/sim/src/",
+    "labs/adversary/src/",
     "labs/monitors/src/",
     "labs/scenario/src/",
     "raft/explore/src/",

@@ -32,8 +32,13 @@ impl LoneWorld {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
         let lone = LoneWorld { sim, host, server, clients: Rc::default(), unanswered };
-        lone.sim.serve(SERVER.into(), SERVICE, kvserver::handlers::lone(&lone.host, lone.server.clone()));
+        lone.serve();
         lone
+    }
+
+    /// Lets the student's server answer all requests from now on.
+    pub(crate) fn serve(&self) {
+        self.sim.serve(SERVER.into(), SERVICE, kvserver::handlers::lone(&self.host, self.server.clone()));
     }
 
     /// Installs handlers that answer all requests from now on.

@@ -5,6 +5,7 @@ use crate::cluster::Cluster;
 use crate::lone::LoneWorld;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, KvOutcome};
+use labrpc::{Host, LocalBoxFuture};
 use labrpc_sim::{Sim, Stream};
 use monitors::kv::Unanswered;
 use scenario::{ScenarioResult, unmet};
@@ -65,6 +66,26 @@ impl Workload {
         workload
     }
 
+    /// Creates a workload without clients.
+    pub(crate) fn empty(sim: &Sim, unanswered: &Rc<RefCell<Unanswered>>) -> Self {
+        Workload { unanswered: unanswered.clone(), ..Workload::new(sim) }
+    }
+
+    /// Whether the clients should start further operations.
+    pub(crate) fn is_going(&self) -> bool {
+        self.going.get()
+    }
+
+    /// Runs `work` on a client's node. [`finish`](Workload::finish) waits for it.
+    pub(crate) fn spawn(&self, host: &dyn Host, work: LocalBoxFuture<'static, ()>) {
+        let working = self.working.clone();
+        working.set(working.get() + 1);
+        host.spawn(Box::pin(async move {
+            work.await;
+            working.set(working.get() - 1);
+        }));
+    }
+
     fn new(sim: &Sim) -> Self {
         Workload {
             sim: sim.clone(),
@@ -78,33 +99,34 @@ impl Workload {
     fn spawn_client(&self, mut client: Client, n: u32, mix: Mix) {
         let mut chance = self.sim.stream(&format!("client {n}"));
         let (workload, sim) = (self.clone(), self.sim.clone());
-        self.working.set(self.working.get() + 1);
         let host = client.host.clone();
-        host.spawn(Box::pin(async move {
-            // The key and value of the last get.
-            let mut found: Option<(String, String)> = None;
-            for count in 0u32.. {
-                if !workload.going.get() {
-                    break;
+        self.spawn(
+            &*host,
+            Box::pin(async move {
+                // The key and value of the last get.
+                let mut found: Option<(String, String)> = None;
+                for count in 0u32.. {
+                    if !workload.going.get() {
+                        break;
+                    }
+                    let found_before = found.take().filter(|_| mix.swaps > 0 && chance.chance(mix.swaps));
+                    let call = match found_before {
+                        Some((key, from)) => KvCall::Cas { key, from, to: format!("{n}.{count} ") },
+                        None => random_call(&mut chance, mix, n, count),
+                    };
+                    // If an operation fails, the client continues with the next one. The trace contains the result.
+                    let result = client.operate(call.clone()).await;
+                    if let Ok(KvOutcome::Value { value }) = &result {
+                        found = Some((call.key().to_owned(), value.clone()));
+                    }
+                    if result.is_ok() {
+                        workload.done.set(workload.done.get() + 1);
+                    }
+                    sim.sleep(Duration::from_millis(chance.draw(0..=mix.pause_ms))).await;
                 }
-                let found_before = found.take().filter(|_| mix.swaps > 0 && chance.chance(mix.swaps));
-                let call = match found_before {
-                    Some((key, from)) => KvCall::Cas { key, from, to: format!("{n}.{count} ") },
-                    None => random_call(&mut chance, mix, n, count),
-                };
-                // If an operation fails, the client continues with the next one. The trace contains the result.
-                let result = client.operate(call.clone()).await;
-                if let Ok(KvOutcome::Value { value }) = &result {
-                    found = Some((call.key().to_owned(), value.clone()));
-                }
-                if result.is_ok() {
-                    workload.done.set(workload.done.get() + 1);
-                }
-                sim.sleep(Duration::from_millis(chance.draw(0..=mix.pause_ms))).await;
-            }
-            client.stop();
-            workload.working.set(workload.working.get() - 1);
-        }));
+                client.stop();
+            }),
+        );
     }
 
     /// Returns the number of successful operations.

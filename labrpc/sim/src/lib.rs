@@ -3,7 +3,7 @@
 //!
 //! From the bottom up: `random` and `clock`; `executor` runs the tasks of every node `incarnation`; `trace` stores the
 //! records. `disk` and `host` are a node's view of the world. `nodes` starts and crashes nodes, `network` carries their
-//! calls over `link`s, and `plan` determines which faults happen. `world` runs everything, and tests call `sim` and
+//! calls over `link`s unless a test `intercept`s them, and `plan` determines which faults happen. `world` runs everything, and tests call `sim` and
 //! `faults`.
 //!
 //! Invariants
@@ -24,6 +24,7 @@ mod executor;
 mod faults;
 mod host;
 mod incarnation;
+mod intercept;
 mod link;
 mod location;
 mod network;
@@ -39,6 +40,7 @@ mod trace;
 mod turn;
 mod world;
 
+pub use intercept::{Handling, Latch, Message, MessageType};
 pub use link::{Link, Ms};
 pub use location::{IsStudentFile, find_functions, find_location, is_user_file, prefer_student_files};
 pub use network::{Counters, Describe};

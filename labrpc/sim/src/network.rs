@@ -2,6 +2,7 @@
 
 use crate::clock::{Action, Clock, register};
 use crate::incarnation::Incarnation;
+use crate::intercept::{Handling, Interceptor, Message, MessageType};
 use crate::link::{Link, Links};
 use crate::nodes::Nodes;
 use crate::plan::FaultCounter;
@@ -9,7 +10,7 @@ use crate::random::Stream;
 use labrpc::schema::{Event, Kind, Node};
 use labrpc::{LocalBoxFuture, Packet, Recorder, Wire};
 use raftlab_types::sorted::SortedMap;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::ops::RangeInclusive;
@@ -38,6 +39,7 @@ pub(crate) struct Network {
     /// Records lost messages.
     recorder: Recorder,
     pub(crate) links: Links,
+    pub(crate) interceptor: RefCell<Option<Interceptor>>,
     random: RefCell<Stream>,
     counters: RefCell<Counters>,
     /// The requests that each node has sent to each service.
@@ -52,6 +54,7 @@ impl Network {
             faults,
             recorder,
             links: Links::default(),
+            interceptor: RefCell::default(),
             random: RefCell::new(Stream::new(seed, "network")),
             counters: RefCell::default(),
             sent: RefCell::default(),
@@ -134,7 +137,10 @@ impl Wire for SimWire {
             return Box::pin(std::future::pending());
         }
         let slot = Rc::new(Slot::default());
-        Rc::new(Call { wire: self.clone(), slot: slot.clone() }).send(request);
+        // Requests are variants of an enum, whose encoding begins with the variant's number.
+        let method = request.body.first().copied().unwrap_or(0);
+        Rc::new(Call { wire: self.clone(), slot: slot.clone(), method, was_held: Cell::new(false) })
+            .send(request);
         Box::pin(poll_fn(move |cx| match slot.answer.borrow_mut().take() {
             Some(answer) => Poll::Ready(answer),
             None => {
@@ -149,9 +155,28 @@ impl Wire for SimWire {
 struct Call {
     wire: SimWire,
     slot: Rc<Slot>,
+    method: u8,
+    was_held: Cell<bool>,
 }
 
 impl Call {
+    /// Asks the test what to do with the request or the reply. Returns `None` if it is sent as usual.
+    fn intercept(&self, is_reply: bool) -> Option<Handling> {
+        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(is_reply));
+        let kind = MessageType { service: self.wire.service, method: self.method, is_reply };
+        let message = Message { from, to, kind, answers_held: self.was_held.get() };
+        let handling = network.interceptor.borrow_mut().as_mut()?(&message)?;
+        let action = match (&handling, is_reply) {
+            (Handling::Lose, false) => "lose a request",
+            (Handling::Lose, true) => "lose a reply",
+            (Handling::Hold(_), false) => "delay a request",
+            (Handling::Hold(_), true) => "delay a reply",
+            (Handling::Repeat(_), false) => "repeat a request",
+            (Handling::Repeat(_), true) => return None,
+        };
+        network.faults.next_loss(from, to, action).then_some(handling)
+    }
+
     /// Returns the sender and receiver of the request or of the reply.
     fn sender_and_receiver(&self, reply: bool) -> (Node, Node) {
         let (caller, server) = (self.wire.caller.node, self.wire.to);
@@ -165,6 +190,19 @@ impl Call {
             network.links.read(from, to, Link::clone);
         if cut {
             return self.lose(&request.body, false, "the link is cut");
+        }
+        match self.intercept(false) {
+            None => {}
+            Some(Handling::Lose) => return self.lose(&request.body, false, "dropped at random"),
+            Some(Handling::Hold(latch)) => {
+                self.was_held.set(true);
+                return latch
+                    .hold(move || self.wire.network.clone().schedule(0, move || self.serve(request)));
+            }
+            Some(Handling::Repeat(latch)) => {
+                let (call, copy) = (self.clone(), request.clone());
+                latch.hold(move || call.wire.network.clone().schedule(0, move || call.serve(copy)));
+            }
         }
         if network.chance(lose_requests) {
             if network.faults.next_loss(from, to, "lose a request") {
@@ -199,7 +237,12 @@ impl Call {
         if network.links.is_cut(from, to) {
             return self.lose(&request.body, false, "the link was cut while the message was in flight");
         }
-        let Some((server, handler)) = network.nodes.handler(to, self.wire.service) else {
+        self.serve(request);
+    }
+
+    fn serve(self: Rc<Self>, request: Packet<Vec<u8>>) {
+        let network = &self.wire.network;
+        let Some((server, handler)) = network.nodes.handler(self.wire.to, self.wire.service) else {
             return self.lose(&request.body, false, "the receiver is down");
         };
         let mut unanswered = ReplyGuard(Some(self.clone()));
@@ -220,6 +263,14 @@ impl Call {
             network.links.read(from, to, Link::clone);
         if cut {
             return self.lose(body, true, "the link is cut");
+        }
+        match self.intercept(true) {
+            None | Some(Handling::Repeat(_)) => {}
+            Some(Handling::Lose) => return self.lose(body, true, "dropped at random"),
+            Some(Handling::Hold(latch)) => {
+                let slot = self.slot.clone();
+                return latch.hold(move || slot.fill(response.map_err(RpcError::Server)));
+            }
         }
         let delay = if network.chance(lose_replies) {
             if network.faults.next_loss(from, to, "lose a reply") {

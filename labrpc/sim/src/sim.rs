@@ -1,6 +1,7 @@
 //! The test's API for controlling nodes and time, and for inspecting the world. Fault injection and healing are in
 //! `faults`.
 
+use crate::intercept::{Handling, Message};
 use crate::network::{Counters, Describe, SimWire};
 use crate::outcome::Outcome;
 use crate::plan::FaultLog;
@@ -9,7 +10,8 @@ use crate::random::Stream;
 use crate::trace::FinishedTrace;
 use crate::world::{Options, World};
 use labrpc::schema::{Event, Node, Record};
-use labrpc::{Handler, Host, Recorder, Wire};
+use labrpc::{Handler, Host, LocalBoxFuture, Recorder, Wire};
+use raftlab_types::sorted::SortedMap;
 use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,9 +33,14 @@ impl Sim {
         self.world.seed
     }
 
-    /// Calls `watcher` with every record as it is created. If it returns true, the run stops.
+    /// Calls `watcher` with every record as it is created, after the earlier watchers. If it returns true, the run stops.
     pub fn watch(&self, watcher: impl FnMut(&Record) -> bool + 'static) {
         self.world.trace.watch(Box::new(watcher));
+    }
+
+    /// Calls `interceptor` with every message before it is sent. It returns `None` for those that are sent as usual.
+    pub fn intercept(&self, interceptor: impl FnMut(&Message) -> Option<Handling> + 'static) {
+        self.world.network.interceptor.replace(Some(Box::new(interceptor)));
     }
 
     /// Runs `main` as the test's own task, together with the world around it, until the run ends; then closes the
@@ -110,6 +117,19 @@ impl Sim {
             executor.pause(node);
         }
         host
+    }
+
+    /// Starts a task that pauses and crashes with this node. Does nothing if the node is down.
+    pub fn spawn(&self, node: Node, task: LocalBoxFuture<'static, ()>) {
+        let incarnation = self.world.nodes.incarnation(node);
+        if incarnation.is_alive() {
+            self.world.executor.spawn(incarnation, task);
+        }
+    }
+
+    /// Returns the number of tasks of each node that has any.
+    pub fn tasks(&self) -> SortedMap<Node, usize> {
+        self.world.executor.tasks_by_node()
     }
 
     /// Registers a running node's handler for calls to `service`.

@@ -19,7 +19,7 @@ pub(crate) struct Trace {
     pub(crate) clock: Rc<Clock>,
     keep: bool,
     records: RefCell<Vec<Record>>,
-    watcher: RefCell<Option<Watcher>>,
+    watchers: RefCell<Vec<Watcher>>,
     stopped: Cell<bool>,
     clocks: Option<RefCell<Clocks>>,
 }
@@ -37,14 +37,14 @@ impl Trace {
             clock,
             keep,
             records: RefCell::default(),
-            watcher: RefCell::default(),
+            watchers: RefCell::default(),
             stopped: Cell::new(false),
             clocks: clocks.then(RefCell::default),
         }
     }
 
     pub(crate) fn watch(&self, watcher: Watcher) {
-        *self.watcher.borrow_mut() = Some(watcher);
+        self.watchers.borrow_mut().push(watcher);
     }
 
     pub(crate) fn stopped(&self) -> bool {
@@ -55,9 +55,9 @@ impl Trace {
         self.records.borrow().len()
     }
 
-    /// Returns the records, and drops the watcher.
+    /// Returns the records, and drops the watchers.
     pub(crate) fn finish(&self) -> FinishedTrace {
-        *self.watcher.borrow_mut() = None;
+        self.watchers.take();
         FinishedTrace { records: std::mem::take(&mut *self.records.borrow_mut()) }
     }
 
@@ -84,9 +84,7 @@ impl Sink for Trace {
         if let Some(clocks) = &self.clocks {
             record.clock = Some(clocks.borrow_mut().tick(record.at, record.cause));
         }
-        if let Some(watcher) = self.watcher.borrow_mut().as_mut() {
-            self.stopped.set(watcher(&record));
-        }
+        self.stopped.set(self.watchers.borrow_mut().iter_mut().any(|watcher| watcher(&record)));
         let mut records = self.records.borrow_mut();
         if records.len() == SHORT_RUN_RECORDS {
             records.reserve(LONG_RUN_RECORDS);

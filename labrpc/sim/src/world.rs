@@ -206,6 +206,7 @@ impl World {
     pub(crate) fn tear_down(&self) {
         self.executor.drop_all_tasks();
         self.nodes.clear();
+        self.network.interceptor.take();
         self.clock.clear();
     }
 

@@ -25,6 +25,10 @@ pub struct Observer {
     pub clients: SortedMap<Node, Attempts>,
     /// The groups of each configuration that has been current.
     pub configs: SortedMap<u64, BTreeSet<GroupId>>,
+    /// The layouts with which each controller has begun a change.
+    pub begun: SortedMap<Node, Vec<Layout>>,
+    /// The number of the latest configuration that has been stored.
+    latest: u64,
     /// The number of each controller's swaps that failed.
     pub failed_swaps: SortedMap<Node, u32>,
     /// The shard and the receiver of each controller's last command, unless it has written the layout since.
@@ -60,7 +64,10 @@ impl Observer {
                     attempts.asked.extend(group_of(*to));
                 }
             }
-            Event::LayoutStored { layout, .. } => {
+            Event::LayoutStored { by, layout } => {
+                if layout.latest().number > std::mem::replace(&mut self.latest, layout.latest().number) {
+                    self.begun.get_or_default(*by).push(Layout::clone(layout));
+                }
                 self.configs.insert(layout.current.number, layout.current.groups.clone());
             }
             Event::ShardSend { to, shard, .. } => {

@@ -53,7 +53,8 @@ impl Cluster {
         let itself: Rc<RefCell<Option<Raft>>> = Rc::default();
         let handle = itself.clone();
         let deliver = Box::new(move |delivery| match delivery {
-            Delivery::Command { index, command, .. } => {
+            Delivery::Command { index, term, command } => {
+                deliveries.borrow_mut().record_entry(me, (index, term), &command);
                 let snapshot = deliveries.borrow_mut().deliver_command(me, command, every);
                 if let (Some(data), Some(raft)) = (snapshot, &*handle.borrow()) {
                     raft.snapshot(index, data);

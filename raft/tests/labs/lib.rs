@@ -1,5 +1,6 @@
 //! The graded tests for labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests for one part.
 
+mod adversary;
 mod attack_scripts;
 pub mod check;
 mod clients;
@@ -41,5 +42,7 @@ pub fn main() -> ExitCode {
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub fn scenarios() -> Vec<scenario::Scenario> {
     let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
-    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()
+    let mut all = [lab2.concat(), lab4a::scenarios(), lab4b::scenarios(), adversary::scenarios()].concat();
+    all.sort_by_key(|scenario| scenario.part);
+    all
 }

@@ -147,6 +147,8 @@ fn rehearse_run(
 ) -> Result<Gradebook, CliError> {
     let copy = files::paths_below(&old.path).and_then(|paths| files::read(&old.path, paths));
     copy.and_then(|copy| files::mirror(&copy, &new.path)).map_err(CliError::failed)?;
+    // Otherwise the run would list the changes too.
+    let _ = std::fs::remove_file(new.path.join("grades.json"));
     let is_meant =
         |part: &String| arguments.part.is_empty() || arguments.part.iter().any(|name| part.starts_with(name));
     let graded =

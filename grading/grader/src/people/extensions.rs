@@ -233,7 +233,7 @@ impl DeadlineColumns {
 
     /// Reads a cell. Its own unit takes precedence over the column's.
     fn length(&self, meaning: Meaning, cell: &str) -> Result<Length, String> {
-        let lower = cell.to_lowercase();
+        let lower = deunicode::deunicode(cell).to_lowercase();
         let in_hours = ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
         let is_number = !lower.ends_with(char::is_alphabetic);
         let hours = in_hours.or((meaning == Meaning::Hours && is_number).then_some(&lower));
@@ -242,10 +242,13 @@ impl DeadlineColumns {
             return Ok(Length::Hours(hours));
         }
         match (parse_days(cell), dates::parse(cell, &self.zone)) {
-            (Ok(days), _) if meaning != Meaning::Date || !is_number => Ok(Length::Days(days)),
+            (Ok(days), _) if meaning == Meaning::Days || !is_number => Ok(Length::Days(days)),
             (_, Ok(Written::Day(date))) => Ok(Length::UntilDay(date)),
             (_, Ok(Written::Local(time) | Written::Exact(time))) => Ok(Length::Until(time)),
-            (Err(error), Err(_)) if meaning != Meaning::Date && !cell.contains(['/', ':']) => Err(error),
+            (_, Err(_)) if meaning == Meaning::Hours => {
+                Err(format!("invalid number of hours `{cell}`; expected a number such as 36"))
+            }
+            (Err(error), Err(_)) if meaning == Meaning::Days && !cell.contains(['/', ':']) => Err(error),
             (_, Err(cause)) => Err(format!("invalid date `{cell}`: {cause}. Write it as 2026-10-06 23:59")),
         }
     }

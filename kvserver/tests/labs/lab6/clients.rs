@@ -81,6 +81,11 @@ impl Client {
         until(&*self.host, end, self.world.sim.on(node, self.client.operate(call))).await
     }
 
+    /// Runs an operation, however long it takes.
+    pub(super) async fn run_patiently(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
+        self.world.sim.on(self.node(), self.client.operate(call)).await
+    }
+
     /// Runs an operation that must succeed. The judge checks its result.
     pub(super) async fn run(&mut self, call: KvCall) -> Result<KvOutcome, Expectation> {
         let began = self.host.now();
@@ -183,6 +188,10 @@ pub(super) struct Workload {
 }
 
 impl Workload {
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_stopped.get()
+    }
+
     /// Starts clients that run random operations on one key per shard. Every value that they write is unique.
     pub(super) fn random(world: &World, clients: u32) -> Workload {
         let workload = Workload {

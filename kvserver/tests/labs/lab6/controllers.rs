@@ -2,6 +2,7 @@
 
 use super::DESIGN;
 use super::gate::{Gate, Quota};
+use super::lab6a::names;
 use super::world::World;
 use kvclient::shards::protocol::GroupRpcRequest;
 use kvclient::shards::{Change, Controller, GroupId, Groups, ShardConfig};
@@ -9,6 +10,8 @@ use labrpc::schema::{Event, Node};
 use labrpc::{Recorder, decode};
 use scenario::{Expectation, ScenarioResult, unmet};
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::fmt;
 use std::rc::Rc;
 
 /// How long a controller may take once all groups are running, in virtual milliseconds.
@@ -32,7 +35,14 @@ impl Task {
     }
 }
 
+impl fmt::Display for Task {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.change().map_or("take over".to_owned(), Change::to_string).fmt(out)
+    }
+}
+
 /// A controller that is working in the background.
+#[derive(Clone)]
 pub(super) struct Running {
     world: World,
     recorder: Recorder,
@@ -80,8 +90,30 @@ impl World {
         let is_done = |config: &ShardConfig| {
             task.change().is_none_or(|change| change.apply(&config.groups) == config.groups)
         };
+        let was_done =
+            is_done(&layout.current) || task.change().is_some_and(|change| self.was_undone(change, pending));
+        let begun = self.observer.borrow().begun.get(&by).cloned().unwrap_or_default();
+        let apply =
+            |groups| task.change().map_or_else(|| BTreeSet::clone(groups), |change| change.apply(groups));
+        let wrong = begun
+            .iter()
+            .filter_map(|layout| Some((&layout.current, layout.next.as_ref()?)))
+            .find(|(old, new)| new.groups != apply(&old.groups));
+        if let Some((old, new)) = wrong {
+            let [before, after] = [old, new].map(|config| names(&config.groups));
+            return Err(unmet(
+                DESIGN,
+                format!(
+                    "Controller {by} (`{task}`) changed the groups from {before} to {after} in configuration {}.",
+                    new.number
+                ),
+                "It should apply its change to the groups of the configuration that it replaces. Otherwise it undoes the \
+                 change of another controller.",
+                Vec::new(),
+            ));
+        }
         let (sentence, expected) = match (&layout.next, task.change()) {
-            (Some(next), _) if next.number <= pending || (is_done(next) && !is_done(&layout.current)) => (
+            (Some(next), _) if next.number <= pending || (is_done(next) && !was_done) => (
                 format!(
                     "Controller {by} returned before the change to configuration {} was complete: {}.",
                     next.number,
@@ -89,7 +121,7 @@ impl World {
                 ),
                 "It should return only after that configuration has become the current one.",
             ),
-            (_, Some(change)) if !is_done(&layout.current) && !self.was_undone(change, pending) => (
+            (_, Some(change)) if !was_done => (
                 format!(
                     "Controller {by} returned from `{change}`, but never stored a configuration with that change."
                 ),
@@ -104,9 +136,9 @@ impl World {
         Err(unmet(DESIGN, sentence, expected, Vec::new()))
     }
 
-    /// Whether a configuration after number `since` contained the change, although the current one does not.
+    /// Whether a configuration from number `since` on contained the change, although the current one does not.
     fn was_undone(&self, change: &Change, since: u64) -> bool {
-        self.observer.borrow().configs.range(since + 1..).any(|(_, groups)| change.apply(groups) == *groups)
+        self.observer.borrow().configs.range(since..).any(|(_, groups)| change.apply(groups) == *groups)
     }
 
     /// Runs a controller until it returns.
@@ -156,7 +188,7 @@ impl Running {
     fn explain_stuck(&self) -> Expectation {
         let (node, layout, observer) =
             (self.recorder.node(), self.world.layout(), self.world.observer.borrow());
-        let task = self.task.change().map_or_else(|| "take over".to_owned(), Change::to_string);
+        let task = &self.task;
         let head = format!("Controller {node} (`{task}`) has not returned after {} s", CHANGE_MS / 1_000);
         let number = layout.latest().number;
         let (why, expected) = match (&layout.next, observer.last_commands.get(&node)) {

@@ -4,7 +4,7 @@ use super::DESIGN;
 use super::clients::{GRACE, Workload, append, get};
 use super::world::{G1, G2, G3, Setup, config, simulate};
 use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig, rebalance};
-use scenario::{Run, Scenario, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -65,14 +65,7 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
                     }
                 }
                 let new = rebalance(&old, &groups);
-                if let Some((flaw, expected)) = check(&old, &groups, &new) {
-                    let (members, [before, after]) =
-                        (names(&groups), [&old, &new].map(|config| names(&config.owners)));
-                    let sentence = format!(
-                        "For the groups {members}, the owners change from {before} to {after}: {flaw}."
-                    );
-                    return Err(unmet(DESIGN, sentence, expected, Vec::new()));
-                }
+                check_assignment(&old, &groups, &new, check)?;
                 // Continue with the same numbers of shards in another order, which another solution could have chosen.
                 old = ShardConfig { groups, ..new };
                 chance.shuffle(&mut old.owners);
@@ -82,7 +75,20 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
     )
 }
 
-fn names<'a>(groups: impl IntoIterator<Item = &'a GroupId>) -> String {
+pub(super) fn check_assignment(
+    old: &ShardConfig,
+    groups: &BTreeSet<GroupId>,
+    new: &ShardConfig,
+    check: Check,
+) -> ScenarioResult {
+    let Some((flaw, expected)) = check(old, groups, new) else { return Ok(()) };
+    let [before, after] = [old, new].map(|config| names(&config.owners));
+    let sentence =
+        format!("For the groups {}, the owners change from {before} to {after}: {flaw}.", names(groups));
+    Err(unmet(DESIGN, sentence, expected, Vec::new()))
+}
+
+pub(super) fn names<'a>(groups: impl IntoIterator<Item = &'a GroupId>) -> String {
     format!("[{}]", groups.into_iter().map(GroupId::to_string).collect::<Vec<_>>().join(" "))
 }
 
@@ -121,20 +127,26 @@ fn balanced(seed: u64) -> Run {
 }
 
 fn few_moves(seed: u64) -> Run {
-    check_assignments(seed, "lab6a_02_few_moves", |old, groups, new| {
-        let (each, extra) = (SHARDS / groups.len(), SHARDS % groups.len());
-        let counts = || groups.iter().map(|group| owned(old, *group));
-        let may_stay =
-            counts().map(|n| n.min(each)).sum::<usize>() + counts().filter(|n| *n > each).count().min(extra);
-        let (moved, needed) =
-            ((0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count(), SHARDS - may_stay);
-        let expected = format!(
-            "Only {needed} should move. A group keeps as many of its shards as it can, and those with the most keep \
+    check_assignments(seed, "lab6a_02_few_moves", check_moves)
+}
+
+pub(super) fn check_moves(
+    old: &ShardConfig,
+    groups: &BTreeSet<GroupId>,
+    new: &ShardConfig,
+) -> Option<(String, String)> {
+    let (each, extra) = (SHARDS / groups.len(), SHARDS % groups.len());
+    let counts = || groups.iter().map(|group| owned(old, *group));
+    let may_stay =
+        counts().map(|n| n.min(each)).sum::<usize>() + counts().filter(|n| *n > each).count().min(extra);
+    let (moved, needed) =
+        ((0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count(), SHARDS - may_stay);
+    let expected = format!(
+        "Only {needed} should move. A group keeps as many of its shards as it can, and those with the most keep \
              the extra ones."
-        );
-        check_balance(old, groups, new)
-            .or_else(|| (moved > needed).then(|| (format!("{moved} of them move"), expected)))
-    })
+    );
+    check_balance(old, groups, new)
+        .or_else(|| (moved > needed).then(|| (format!("{moved} of them move"), expected)))
 }
 
 fn same_everywhere(seed: u64) -> Run {

@@ -172,28 +172,30 @@ impl World {
 
     /// Starts the servers of a group that are down.
     pub(super) fn start_group(&self, group: GroupId) {
-        for me in self.servers(group).into_iter().filter(|server| !self.sim.is_up((*server).into())) {
-            let network = self.start_node(me.into(), None);
-            let peer = |to| PeerEnds {
-                server: to,
-                raft: network.connect(to, RAFT),
-                kv: network.connect(to, SERVICE),
-            };
-            let peers = self.servers(group).into_iter().filter(|to| *to != me).map(peer).collect();
-            let config = Config::new(self.servers(group), Durability::Real);
-            let limits = Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
-            let start =
-                || GroupServer::start(&network, (group, me), self.setup.first.clone(), peers, config, limits);
-            let server =
-                self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
-            let host = &network.host;
-            let recorder = host.recorder().clone();
-            let raft = server.kv().raft().service().into_handler(me, Rc::new(move || recorder.last()));
-            self.sim.serve(me.into(), RAFT, raft);
-            self.sim.serve(me.into(), SERVICE, handlers::replicated(host, server.kv().clone()));
-            self.sim.serve(me.into(), GROUP_SERVICE, handlers::group(host, server.clone()));
-            self.running.borrow_mut().insert(me, server);
-        }
+        self.servers(group)
+            .into_iter()
+            .filter(|server| !self.sim.is_up((*server).into()))
+            .for_each(|server| self.start_server(server));
+    }
+
+    pub(super) fn start_server(&self, me: Server) {
+        let group = GroupId(me.0 / 10);
+        let network = self.start_node(me.into(), None);
+        let peer =
+            |to| PeerEnds { server: to, raft: network.connect(to, RAFT), kv: network.connect(to, SERVICE) };
+        let peers = self.servers(group).into_iter().filter(|to| *to != me).map(peer).collect();
+        let config = Config::new(self.servers(group), Durability::Real);
+        let limits = Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
+        let start =
+            || GroupServer::start(&network, (group, me), self.setup.first.clone(), peers, config, limits);
+        let server = self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
+        let host = &network.host;
+        let recorder = host.recorder().clone();
+        let raft = server.kv().raft().service().into_handler(me, Rc::new(move || recorder.last()));
+        self.sim.serve(me.into(), RAFT, raft);
+        self.sim.serve(me.into(), SERVICE, handlers::replicated(host, server.kv().clone()));
+        self.sim.serve(me.into(), GROUP_SERVICE, handlers::group(host, server.clone()));
+        self.running.borrow_mut().insert(me, server);
     }
 
     pub(super) fn crash_group(&self, group: GroupId) {

@@ -1,8 +1,10 @@
 //! Labs 1 and 3: the [`Counts`] of a run's records.
 
+mod conduct;
 mod snapshot_history;
 mod unanswered;
 
+pub use conduct::Conduct;
 pub use snapshot_history::SnapshotHistory;
 pub use unanswered::Unanswered;
 

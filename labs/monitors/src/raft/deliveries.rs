@@ -3,8 +3,8 @@
 //!
 //! The judge performs the same checks on the trace and normally detects errors first. These checks need no trace.
 
+use labrpc::schema::{Index, Server, Term};
 use labrpc::{decode, encode};
-use raftlab_types::Server;
 use raftlab_types::sorted::SortedMap;
 use scenario::{Expectation, unmet};
 
@@ -15,6 +15,8 @@ pub struct Deliveries {
     /// The commands, in delivery order.
     order: Vec<Vec<u8>>,
     services: SortedMap<Server, Service>,
+    /// The command for each index and term that a leader has returned for a proposal or delivered.
+    entries: SortedMap<(Index, Term), Vec<u8>>,
     /// The first incorrect delivery.
     first_error: Option<Expectation>,
 }
@@ -29,6 +31,20 @@ impl Deliveries {
     /// Records a command before it is proposed.
     pub fn record_proposal(&mut self, command: &[u8]) {
         self.proposed.insert(command.to_vec(), ());
+    }
+
+    /// Records which command a server says an entry has, when it accepts or delivers the command.
+    pub fn record_entry(&mut self, server: Server, (index, term): (Index, Term), command: &[u8]) {
+        let known = self.entries.get_or_insert_with((index, term), || command.to_vec());
+        if known != command {
+            let sentence = format!(
+                "According to {server}, entry {index} of term {term} is {}, but it was {} before.",
+                show(command),
+                show(known)
+            );
+            let expected = "A proposal and a delivery should both name the index and the term of the command's own entry.";
+            self.first_error.get_or_insert(unmet("Figure 2", sentence, expected, Vec::new()));
+        }
     }
 
     /// Records that a server has started with an empty service.

@@ -2,10 +2,14 @@
 
 mod ballots;
 mod chunks;
+mod conduct;
+mod configurations;
 mod deliveries;
 mod heartbeats;
 mod rejections;
 
+pub use conduct::Conduct;
+pub use configurations::Configurations;
 pub use deliveries::{Deliveries, show};
 
 use ballots::Ballots;

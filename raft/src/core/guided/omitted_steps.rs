@@ -10,10 +10,12 @@ impl Core {
     /// Runs `act` with the membership that applies to elections. A leader always uses the normal membership, because it
     /// counts acknowledgements rather than votes.
     pub(super) fn with_electorate(&mut self, act: impl FnOnce(&mut Core)) {
-        if !self.learners_vote() || self.role == Role::Leader {
-            return act(self);
-        }
-        let electorate = self.membership.electorate(self.config.unsafe_mode);
+        let electorate = match self.role {
+            Role::Leader => None,
+            _ if self.learners_vote() => Some(self.membership.electorate(self.config.unsafe_mode)),
+            _ => self.electorate_while_leaving(),
+        };
+        let Some(electorate) = electorate else { return act(self) };
         let membership = std::mem::replace(&mut self.membership, electorate);
         act(self);
         self.membership = membership;

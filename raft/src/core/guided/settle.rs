@@ -1,13 +1,28 @@
 //! The kit's part of lab 4A: applies the configurations in the log and hides them from the service.
 
 use super::reserved::{is_reserved, split_snapshot};
-use super::{Core, Effect, Req, Role};
+use super::{Core, Effect, Membership, Req, Role};
 
 impl Core {
     /// Returns whether the log's latest configuration differs from the one in force.
     pub(super) fn is_outdated(&self) -> bool {
         let latest = self.log.members_at(self.log.last_index());
         latest.map_or(&self.first, |(_, members)| members) != &self.membership
+    }
+
+    /// Lets a server start elections until it knows that its removal is committed (thesis §4.2.2). It may be the only
+    /// one with that entry, and then refuses its vote to all others, who still need it. It wins with a majority of the
+    /// new voters.
+    pub(super) fn electorate_while_leaving(&self) -> Option<Membership> {
+        if !self.config.members || self.membership.is_voter(self.me) {
+            return None;
+        }
+        let (index, _) =
+            self.log.members_at(self.log.last_index()).filter(|(index, _)| *index > self.commit)?;
+        let previous = self.log.members_at(index - 1).map_or(&self.first, |(_, members)| members);
+        previous
+            .is_voter(self.me)
+            .then(|| Membership::of([self.me]).joint(self.membership.voters().iter().copied()))
     }
 
     /// Updates the log with the configuration in the current snapshot, after the snapshot has changed.

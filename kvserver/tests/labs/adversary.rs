@@ -1,0 +1,73 @@
+//! The adversary's scenarios for labs 1, 3 and 6: attacks alternate with calm periods, in which everything must work again.
+
+mod clients;
+mod replicated;
+
+pub(crate) use clients::Operations;
+
+use crate::harness::simulate_lone;
+use crate::lab6;
+use crate::lone::{LoneWorld, SERVER};
+use crate::setup::Setup;
+use adversary::{Adversary, Dice, Target};
+use clients::Clients;
+use labrpc::schema::Action;
+use scenario::{Run, Scenario, ScenarioResult};
+
+/// Returns one scenario for each part.
+#[rustfmt::skip]
+pub(crate) fn scenarios() -> Vec<Scenario> {
+    let sentence = "An adversary injects faults right after events, and holds messages back. Every result is true, every call \
+        returns when the faults end, and no work keeps growing.";
+    let scenario = |name: &'static str, points, rules, run| {
+        let part = name.split('_').next().unwrap_or_default();
+        Scenario { name, part, sentence, source: "the course's design", points, rules, seeded: true, run }
+    };
+    vec![
+        scenario("lab1_11_adversary", 0, &["K1", "K2", "K3", "K5", "K6", "K7"], single_server),
+        scenario("lab3a_34_adversary", 0, &["K2", "K3", "K4", "K5", "K6"],
+            |seed| replicated::run(seed, "lab3a_34_adversary", false)),
+        scenario("lab3b_11_adversary", 0, &["K5", "K6", "L10"],
+            |seed| replicated::run(seed, "lab3b_11_adversary", true)),
+        scenario("lab6a_11_adversary", 0, &["G1", "K6"],
+            |seed| lab6::adversary::run(seed, "lab6a_11_adversary", lab6::adversary::Controllers::None)),
+        scenario("lab6b_16_adversary", 0, &["G1", "G2", "G3", "G4", "K6"],
+            |seed| lab6::adversary::run(seed, "lab6b_16_adversary", lab6::adversary::Controllers::One)),
+        scenario("lab6c_11_adversary", 0, &["G1", "G2", "G3", "G4", "K6"],
+            |seed| lab6::adversary::run(seed, "lab6c_11_adversary", lab6::adversary::Controllers::Many)),
+    ]
+}
+
+fn single_server(seed: u64) -> Run {
+    const NAME: &str = "lab1_11_adversary";
+    simulate_lone(seed, Setup::new(NAME, 1), async move |lone| {
+        let milestones = vec![Action::Invoke, Action::Return, Action::Executed, Action::PutRecvd];
+        let repeats = seed % 2 == 0;
+        let adversary = Adversary::new(
+            &lone.sim,
+            Target { groups: vec![vec![SERVER]], milestones, restart: None, repeats },
+        );
+        let clients = Clients::new(&lone.sim, &adversary, Dice::new(seed, NAME), &lone.unanswered, repeats);
+        adversary.supervise(Box::pin(attack_single_server(lone, adversary.clone(), clients))).await
+    })
+}
+
+async fn attack_single_server(lone: LoneWorld, adversary: Adversary, clients: Clients) -> ScenarioResult {
+    for _ in 0..6 {
+        let work = clients.start(&[SERVER], true);
+        adversary.attack();
+        for _ in 0..4 {
+            // An overloaded server refuses requests.
+            if clients.dice.percent(25) {
+                lone.refuse_all()
+            } else {
+                lone.serve()
+            }
+            adversary.sleep_ms(clients.dice.draw(200..=1_500)).await;
+        }
+        lone.serve();
+        adversary.heal();
+        work.finish(clients::SETTLE_MS).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,229 @@
+//! The adversary's scenario for lab 3.
+
+use super::clients::{Clients, SETTLE_MS};
+use crate::check::ok;
+use crate::cluster::Cluster;
+use crate::harness::simulate;
+use crate::setup::Setup;
+use adversary::{Adversary, Dice, Target};
+use kvclient::protocol::SERVICE;
+use kvserver::Limits;
+use labrpc::schema::{Action, Node};
+use monitors::kv::Conduct;
+use scenario::{Run, ScenarioResult, list, unmet};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+use tracecheck::Witness;
+
+const DESIGN: &str = "the course's design";
+/// The size of the cluster for each seed.
+const SIZES: [u8; 10] = [3, 5, 3, 3, 4, 3, 3, 5, 3, 3];
+const MAX_OPERATION_MS: u128 = 40;
+/// The reference needs three: the request, its forward, and nothing else from the service.
+const MAX_CALLS_PER_OPERATION: u64 = 10;
+
+struct Game {
+    cluster: Cluster,
+    adversary: Adversary,
+    clients: Clients,
+    conduct: Rc<RefCell<Conduct>>,
+    log_bytes: Option<u64>,
+}
+
+pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
+    let dice = Dice::new(seed, name);
+    let log_bytes = has_snapshots.then(|| dice.pick(&[300, 1_000]));
+    let limits = Limits { log_bytes, waiting: dice.pick(&[1, 2, 1_000, 1_000]), ..Limits::default() };
+    let setup = Setup {
+        limits,
+        max_chunk: dice.pick(&[200, 65_536]),
+        ..Setup::new(name, SIZES[(seed % 10) as usize])
+    };
+    simulate(seed, setup, async move |cluster| {
+        let mut milestones =
+            vec![Action::CoordElected, Action::CoordElected, Action::CoordStepDown, Action::CoordCommit];
+        milestones.extend([
+            Action::GetRecvd,
+            Action::GetFwdRecvd,
+            Action::PutRecvd,
+            Action::PutFwd,
+            Action::Executed,
+        ]);
+        if has_snapshots {
+            milestones.extend([Action::SnapshotTaken, Action::SnapshotWrite, Action::SnapshotInstalled]);
+        }
+        let (restarting, repeats) = (cluster.clone(), seed % 2 == 0);
+        let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
+        let adversary = Adversary::new(
+            &cluster.sim,
+            Target { groups: vec![cluster.all()], milestones, restart, repeats },
+        );
+        let conduct = Rc::new(RefCell::new(Conduct::new(limits.waiting)));
+        let monitor = conduct.clone();
+        adversary.monitor(Box::new(move |record| monitor.borrow_mut().observe(record)));
+        let clients = Clients::new(&cluster.sim, &adversary, dice, &cluster.counts.unanswered, repeats);
+        adversary
+            .clone()
+            .supervise(Box::pin(Game { cluster, adversary, clients, conduct, log_bytes }.play()))
+            .await
+    })
+}
+
+impl Game {
+    async fn play(self) -> ScenarioResult {
+        self.cluster.await_ready().await?;
+        for _ in 0..std::env::var("ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(4) {
+            let work = self.clients.start(&self.cluster.all(), true);
+            self.adversary.attack();
+            self.adversary.sleep_ms(self.clients.dice.draw(3_000..=7_000)).await;
+            self.adversary.heal();
+            work.finish(SETTLE_MS).await?;
+        }
+        self.check_cost().await?;
+        if self.log_bytes.is_none() && self.cluster.sim.seed() % 3 == 0 {
+            self.lose_quorum().await
+        } else {
+            self.lose_coordinator().await
+        }
+    }
+
+    /// Checks the time, the calls and the disk space that operations take, and that the servers then come to rest.
+    async fn check_cost(&self) -> ScenarioResult {
+        const OPERATIONS: u64 = 12;
+        let (cluster, all) = (&self.cluster, self.cluster.all());
+        // Replies that the network has delayed can still arrive.
+        self.adversary.wait_until(2_300, &|| false).await;
+        cluster.await_coordinator(&all).await?;
+        let mut client = self.clients.client(all.clone(), Duration::from_secs(60));
+        ok("get a", client.get("a").await)?;
+        let nodes: Vec<Node> =
+            all.iter().map(|server| Node::Server(*server)).chain([client.host.recorder().node()]).collect();
+        let calls = || nodes.iter().map(|node| cluster.sim.sent_by(*node, SERVICE).rpcs).sum::<u64>();
+        let (began, before) = (cluster.sim.now(), calls());
+        for count in 0..OPERATIONS / 2 {
+            ok("put a", client.put("a", &count.to_string()).await)?;
+            ok("get a", client.get("a").await)?;
+        }
+        let ms = (cluster.sim.now() - began).as_millis() / u128::from(OPERATIONS);
+        self.adversary.wait_until(500, &|| false).await;
+        let calls = calls() - before;
+        client.stop();
+        if ms > MAX_OPERATION_MS || calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
+            return Err(unmet(
+                DESIGN,
+                format!(
+                    "Without faults, {OPERATIONS} operations took {ms} ms each, and {calls} calls to the service."
+                ),
+                format!(
+                    "Each should take at most {MAX_OPERATION_MS} ms, one request and one forward. Idle servers should not call each other."
+                ),
+                cluster.witnesses(&all),
+            ));
+        }
+        let Some(limit) = self.log_bytes else { return Ok(()) };
+        for (id, server) in all.iter().filter_map(|id| Some((*id, cluster.server(*id)?))) {
+            let (bytes, allowed) =
+                (server.raft().live_bytes(), 8 * limit + 2 * server.raft().snapshot_bytes());
+            if bytes > allowed {
+                let history =
+                    cluster.counts.snapshot_history.borrow().describe(id, server.raft().state().commit_index);
+                let expected = format!(
+                    "It should be at most {allowed} bytes, because a snapshot is due at {limit} bytes."
+                );
+                return Err(unmet(
+                    "§7",
+                    format!("{id}'s log is {bytes} bytes. {history}"),
+                    expected,
+                    cluster.witnesses(&[id]),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The coordinator fails for good. Its successor must take over the requests that wait at the other servers.
+    async fn lose_coordinator(&self) -> ScenarioResult {
+        let (cluster, all) = (&self.cluster, self.cluster.all());
+        let old = cluster.await_coordinator(&all).await?;
+        let (work, others) = (self.clients.start(&all, false), cluster.others(&[old]));
+        self.adversary.sleep_ms(100).await;
+        self.adversary.disable(&[old]);
+        let new = cluster.await_coordinator(&others).await?;
+        let elected_ns = cluster.sim.now().as_nanos() as u64;
+        let oldest = || {
+            others
+                .iter()
+                .find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, elected_ns)?)))
+        };
+        self.adversary.wait_until(1_200, &|| oldest().is_none()).await;
+        if let Some((server, (op, witness))) = oldest() {
+            return Err(unmet(
+                DESIGN,
+                format!(
+                    "{server} has known for over a second that {new} has replaced {old}, but has not answered {op}."
+                ),
+                "When the coordinator changes, it should stop waiting for the old one, and send the request to the new one.",
+                vec![witness],
+            ));
+        }
+        self.adversary.heal();
+        work.finish(SETTLE_MS).await
+    }
+
+    /// No server has a quorum for a long time. Clients must notice that, and notice when it is over.
+    async fn lose_quorum(&self) -> ScenarioResult {
+        let (cluster, all) = (&self.cluster, self.cluster.all());
+        let mut client = self.clients.client(all.clone(), Duration::from_secs(120));
+        ok("get a", client.get("a").await)?;
+        self.adversary.isolate(&all);
+        self.adversary.wait_until(2_000, &|| false).await;
+        let (node, returned) = (client.host.recorder().node(), cluster.counts.available.borrow().len());
+        let outage = async {
+            self.adversary.check_steady_state(48_000, "no server had a quorum").await?;
+            let unavailable = self.conduct.borrow().unavailable.iter().len();
+            let mistaken = cluster.counts.available.borrow()[returned..].to_vec();
+            self.adversary.heal();
+            if unavailable > 0 && mistaken.is_empty() {
+                return Ok(());
+            }
+            let sentence = if mistaken.is_empty() {
+                "no server as unavailable".to_owned()
+            } else {
+                format!("{} as available again", mistaken[0])
+            };
+            Err(unmet(
+                DESIGN,
+                format!("While no server had a quorum, {node} recorded {sentence}."),
+                "It should record `Unavailable` when a server has no quorum, and `Available` only when that server is ready.",
+                cluster.witnesses(&all),
+            ))
+        };
+        let (result, ()) =
+            futures::future::try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
+        ok("put a outage", result)?;
+        let avoided = || {
+            self.conduct
+                .borrow()
+                .unavailable
+                .iter()
+                .map(|((_, server), at)| (*server, *at))
+                .collect::<Vec<_>>()
+        };
+        self.adversary.wait_until(10_000, &|| avoided().is_empty()).await;
+        if let [(_, at), ..] = avoided()[..] {
+            let servers: Vec<_> = avoided().into_iter().map(|(server, _)| server).collect();
+            return Err(unmet(
+                DESIGN,
+                format!(
+                    "10 s after a long outage, {node} has not recorded that {} is available again.",
+                    list(&servers[..1])
+                ),
+                "It should keep checking an unavailable server until the server is ready, however long that takes.",
+                vec![Witness { at, note: "marked as unavailable".to_owned() }],
+            ));
+        }
+        client.stop();
+        Ok(())
+    }
+}

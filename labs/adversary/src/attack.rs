@@ -1,0 +1,242 @@
+//! Attacks: a few traps, each of which injects one kind of fault at one type of event, again and again.
+
+use crate::Adversary;
+use crate::events::{EventType, Scene, Trigger};
+use crate::faults::Fault;
+use crate::messages::{Filter, Release, Rule, Treatment};
+use labrpc::schema::{Action, Node, Server};
+use labrpc_sim::Link;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+
+/// What a trap does.
+#[derive(Clone, Debug)]
+enum Blow {
+    Server(Fault),
+    Messages(Rule),
+}
+
+/// Whom a trap hits.
+#[derive(Clone, Copy, Debug)]
+enum Aim {
+    /// The node at which the event happened.
+    Node,
+    /// The other node that the event concerns, or else another server of the same group.
+    Peer,
+    Only(Server),
+}
+
+#[derive(Clone, Debug)]
+struct Trap {
+    /// `None` for a trap that springs at random times, at a random server.
+    event: Option<EventType>,
+    /// The trap lets up to so many events pass.
+    max_count: u64,
+    /// Lets a few of the messages that the event causes get through.
+    max_delay_ms: u64,
+    blow: Blow,
+    aim: Aim,
+    max_duration_ms: u64,
+    /// An event that ends the fault early, anywhere.
+    end: Option<EventType>,
+}
+
+/// The faults that leave the other servers alone.
+const LOCAL_FAULTS: [Fault; 7] =
+    [Fault::Crash, Fault::Pause, Fault::Isolate, Fault::Deafen, Fault::Mute, Fault::CutLink, Fault::Slow];
+/// Some faults are listed again, to make them more likely.
+const OTHER_FAULTS: [Fault; 7] = [
+    Fault::PowerFailure,
+    Fault::Blackout,
+    Fault::Partition,
+    Fault::Partition,
+    Fault::Isolate,
+    Fault::Isolate,
+    Fault::Crash,
+];
+
+/// Completes when the first of two futures does.
+async fn race(first: impl Future, second: impl Future) {
+    let (mut first, mut second) = (pin!(first), pin!(second));
+    poll_fn(|context| {
+        let is_done = first.as_mut().poll(context).is_ready() || second.as_mut().poll(context).is_ready();
+        if is_done { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+impl Adversary {
+    /// Begins an attack, which lasts until [`heal`](Self::heal) is called.
+    pub fn attack(&self) {
+        let lossy = Link::unreliable();
+        let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy.clone() };
+        let late = Link { late_replies: (100, Link::reordering().late_replies.1), ..jitter.clone() };
+        let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy, jitter, late]);
+        self.sim.links(&link.duplicating(if self.target.repeats { self.dice.pick(&[0, 0, 200]) } else { 0 }));
+        let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
+        // Without a fault of a server that strikes on its own, most rare events would never happen.
+        self.set(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
+        for _ in 0..self.dice.draw(1..=2) {
+            self.set(self.draw_trap(self.draw_fault(&faults)));
+        }
+        for _ in 0..self.dice.draw(1..=3) {
+            self.set(self.draw_trap(self.draw_rule()));
+        }
+    }
+
+    /// Begins an attack on one server, which the others of its group should hardly notice.
+    pub fn attack_only(&self, victim: Server) {
+        for blow in [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_rule()] {
+            self.set(Trap { aim: Aim::Only(victim), event: None, ..self.draw_trap(blow) });
+        }
+    }
+
+    /// Makes these servers useless in one way or another, until [`heal`](Self::heal) is called.
+    pub fn disable(&self, victims: &[Server]) {
+        for victim in victims {
+            if let Blow::Server(fault) =
+                self.draw_fault(&[Fault::Crash, Fault::Pause, Fault::Isolate, Fault::Deafen, Fault::Mute])
+            {
+                self.inject(fault, *victim, None);
+            }
+        }
+    }
+
+    /// Cuts these servers off from all other servers, until [`heal`](Self::heal) is called.
+    pub fn isolate(&self, victims: &[Server]) {
+        victims.iter().for_each(|victim| drop(self.inject(Fault::Isolate, *victim, None)));
+    }
+
+    /// Completes right after a node has recorded so many more events of a kind, or after `max_ms`.
+    pub async fn after(&self, node: Node, action: Action, count: u64, max_ms: u64) {
+        race(
+            self.events.next(Trigger { event: action.into(), at: Some(node), count }),
+            self.sleep_ms(max_ms),
+        )
+        .await;
+    }
+
+    fn draw_fault(&self, faults: &[Fault]) -> Blow {
+        let is_allowed = |fault: &Fault| {
+            self.target.restart.is_some() || !matches!(fault, Fault::Crash | Fault::PowerFailure)
+        };
+        Blow::Server(self.dice.pick(&faults.iter().copied().filter(is_allowed).collect::<Vec<_>>()))
+    }
+
+    /// Chooses among types of events, not among events, so a rare one is as likely as a heartbeat.
+    fn draw_event(&self) -> EventType {
+        let seen = self.events.seen();
+        if seen.is_empty() || self.dice.percent(65) {
+            self.dice.pick(&self.target.milestones).into()
+        } else {
+            self.dice.pick(&seen)
+        }
+    }
+
+    fn draw_rule(&self) -> Blow {
+        let dice = &self.dice;
+        let release = |max_counts: &[u64]| Release {
+            event: self.draw_event(),
+            at_caller: dice.percent(60),
+            max_count: dice.pick(max_counts),
+        };
+        let repeat = if self.target.repeats { Treatment::Repeat } else { Treatment::Hold };
+        let treatment =
+            dice.pick(&[Treatment::Lose, Treatment::Hold, Treatment::Hold, Treatment::Hold, repeat, repeat]);
+        let methods = self.messages.methods();
+        Blow::Messages(Rule {
+            treatment,
+            is_caller: dice.percent(65),
+            is_reply: treatment != Treatment::Repeat && dice.percent(55),
+            method: (!methods.is_empty() && dice.percent(35)).then(|| dice.pick(&methods)),
+            percent: dice.pick(&[25, 60, 100]),
+            release: release(&[1, 2, 4]),
+            release_of_reply: dice.percent(50).then(|| release(&[1, 4, 16])),
+        })
+    }
+
+    fn draw_trap(&self, blow: Blow) -> Trap {
+        let dice = &self.dice;
+        Trap {
+            event: Some(self.draw_event()),
+            max_count: dice.pick(&[1, 1, 3, 8]),
+            max_delay_ms: dice.pick(&[0, 0, 3, 30]),
+            blow,
+            aim: dice.pick(&[Aim::Node, Aim::Node, Aim::Node, Aim::Peer]),
+            max_duration_ms: dice.pick(&[100, 700, 1_500, 1_500]),
+            end: dice.percent(30).then(|| self.draw_event()),
+        }
+    }
+
+    /// Starts the task that springs a trap until the attack ends.
+    fn set(&self, trap: Trap) {
+        let (this, attack) = (self.clone(), self.attacks.get());
+        let task = async move {
+            loop {
+                let scene = this.await_cue(&trap).await;
+                if this.attacks.get() != attack {
+                    return;
+                }
+                let duration_ms = this.dice.draw(trap.max_duration_ms / 3..=trap.max_duration_ms);
+                this.spring(&trap, scene, duration_ms);
+                // The next fault may overlap with this one.
+                this.sleep_ms(this.dice.draw(duration_ms / 4..=duration_ms)).await;
+            }
+        };
+        self.sim.spawn(Node::Run, Box::pin(task));
+    }
+
+    async fn await_cue(&self, trap: &Trap) -> Scene {
+        let Some(event) = trap.event else {
+            self.sleep_ms(self.dice.draw(0..=600)).await;
+            return Scene { node: self.dice.pick(&self.target.groups.concat()).into(), peer: None };
+        };
+        let scene =
+            self.events.next(Trigger { event, at: None, count: self.dice.draw(1..=trap.max_count) }).await;
+        if trap.max_delay_ms > 0 {
+            self.sleep_ms(self.dice.draw(0..=trap.max_delay_ms)).await;
+        }
+        scene
+    }
+
+    fn spring(&self, trap: &Trap, Scene { node, peer }: Scene, duration_ms: u64) {
+        let neighbor = || Some(self.dice.pick(self.group_of(node.server()?)?).into());
+        let (victim, peer) = match trap.aim {
+            Aim::Node => (node, peer),
+            Aim::Peer => (peer.or_else(neighbor).unwrap_or(node), Some(node)),
+            Aim::Only(server) => (server.into(), None),
+        };
+        let undo: Box<dyn FnOnce(&Adversary)> = match &trap.blow {
+            Blow::Server(fault) => {
+                let is_target = |server: &Server| self.group_of(*server).is_some();
+                let involved =
+                    [Some(victim), peer].into_iter().flatten().filter_map(Node::server).find(is_target);
+                let server = involved.unwrap_or_else(|| self.dice.pick(&self.target.groups.concat()));
+                let damages = self.inject(*fault, server, peer.and_then(Node::server));
+                Box::new(move |this| this.repair(&damages))
+            }
+            Blow::Messages(rule) => {
+                let peer = peer.or_else(neighbor).filter(|peer| *peer != victim && self.dice.percent(50));
+                let filter = Rc::new(Filter { rule: rule.clone(), node: victim, peer });
+                self.messages.add(filter.clone());
+                Box::new(move |this| this.messages.remove(&filter))
+            }
+        };
+        let (this, attack, end) = (self.clone(), self.attacks.get(), trap.end);
+        let task = async move {
+            match end {
+                Some(event) => {
+                    race(this.events.next(Trigger { event, at: None, count: 1 }), this.sleep_ms(duration_ms))
+                        .await
+                }
+                None => this.sleep_ms(duration_ms).await,
+            }
+            if this.attacks.get() == attack {
+                undo(&this);
+            }
+        };
+        self.sim.spawn(Node::Run, Box::pin(task));
+    }
+}

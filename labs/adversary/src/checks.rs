@@ -1,0 +1,186 @@
+//! Expectations that hold for every protocol: calls return, and work stops growing when nothing changes.
+
+use crate::Adversary;
+use labrpc::schema::{Node, Record};
+use raftlab_types::sorted::SortedMap;
+use scenario::{Expectation, ScenarioFuture, ScenarioResult, unmet};
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::rc::{Rc, Weak};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+use tracecheck_judge::Witness;
+
+const DESIGN: &str = "the course's design";
+
+#[derive(Default)]
+pub(crate) struct Checks {
+    /// The first expectation that a task or a monitor found unmet.
+    failure: RefCell<Option<Expectation>>,
+    /// Wakes the scenario when there is a failure.
+    scenario: Cell<Option<Waker>>,
+    tasks: RefCell<Vec<Task>>,
+}
+
+/// A task that has to end once the faults have.
+#[derive(Clone)]
+pub struct Task {
+    node: Node,
+    /// The task owns the text, so it is gone when the task has returned or its node has crashed.
+    request: Weak<str>,
+    began: Duration,
+}
+
+impl Task {
+    /// Whether the task has neither returned nor crashed.
+    pub fn is_running(&self) -> bool {
+        self.request.strong_count() > 0
+    }
+}
+
+/// What a node did during a part of a steady state.
+#[derive(Clone, Copy, Default)]
+struct Load {
+    requests: u64,
+    /// The lowest number of tasks, which leaves out those that come and go.
+    tasks: usize,
+}
+
+impl Adversary {
+    /// Runs a scenario until it ends, or until a task or a monitor finds an unmet expectation.
+    ///
+    /// # Errors
+    /// Returns the first unmet expectation.
+    pub async fn supervise(&self, mut scenario: ScenarioFuture) -> ScenarioResult {
+        poll_fn(|context| {
+            self.checks.scenario.set(Some(context.waker().clone()));
+            let failure = || self.checks.failure.take().map(|failure| Poll::Ready(Err(failure)));
+            failure().unwrap_or_else(|| {
+                let result = scenario.as_mut().poll(context);
+                failure().unwrap_or(result)
+            })
+        })
+        .await
+    }
+
+    /// Ends the scenario if this is a failure.
+    pub fn report(&self, result: ScenarioResult) {
+        if let Err(failure) = result {
+            self.checks.failure.borrow_mut().get_or_insert(failure);
+            self.checks.scenario.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Calls `monitor` with every record from now on.
+    pub fn monitor(&self, mut monitor: Box<dyn FnMut(&Record) -> ScenarioResult>) {
+        let this = self.clone();
+        self.sim.watch(move |record| {
+            this.report(monitor(record));
+            false
+        });
+    }
+
+    /// Runs a task on a node. `request` completes the sentence "s1 was asked …".
+    pub fn spawn(&self, node: Node, request: &str, task: ScenarioFuture) -> Task {
+        let (this, request) = (self.clone(), Rc::<str>::from(request));
+        let handle = Task { node, request: Rc::downgrade(&request), began: self.sim.now() };
+        let task = async move {
+            this.report(task.await);
+            drop(request);
+        };
+        self.sim.spawn(node, Box::pin(task));
+        let mut tasks = self.checks.tasks.borrow_mut();
+        tasks.retain(Task::is_running);
+        tasks.push(handle.clone());
+        handle
+    }
+
+    /// Waits until all tasks have ended.
+    ///
+    /// # Errors
+    /// Returns the oldest task that is still running after `within_ms`.
+    pub async fn await_tasks(&self, within_ms: u64) -> ScenarioResult {
+        let oldest = || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
+        self.wait_until(within_ms, &|| oldest().is_none()).await;
+        let Some(Task { node, request, began }) = oldest() else { return Ok(()) };
+        Err(unmet(
+            DESIGN,
+            format!(
+                "At {:.3} s, {node} was asked {}, and it has not answered {} s after the last fault.",
+                began.as_secs_f64(),
+                request.upgrade().as_deref().unwrap_or_default(),
+                within_ms / 1_000
+            ),
+            "Once the faults have ended, it should answer every request, with a result or an error.",
+            self.last_record(node),
+        ))
+    }
+
+    fn last_record(&self, node: Node) -> Vec<Witness> {
+        let at = self.sim.recorder(node).and_then(|recorder| recorder.last());
+        at.map(|at| Witness { at, note: format!("the last event of {node}") }).into_iter().collect()
+    }
+
+    /// Returns the number of requests that these nodes have sent over links that are not cut.
+    pub fn requests(&self, is_meant: &dyn Fn(Node) -> bool) -> u64 {
+        self.messages
+            .requests
+            .borrow()
+            .iter()
+            .filter(|(node, _)| is_meant(*node))
+            .map(|(_, count)| count)
+            .sum()
+    }
+
+    async fn measure(&self, ms: u64) -> SortedMap<Node, Load> {
+        let (before, end) =
+            (self.messages.requests.borrow().clone(), self.sim.now() + Duration::from_millis(ms));
+        let mut loads = SortedMap::default();
+        for (node, tasks) in self.sim.tasks().iter().filter(|(node, _)| *node != Node::Run) {
+            loads.insert(*node, Load { requests: 0, tasks: *tasks });
+        }
+        while self.sim.now() < end {
+            self.sleep_ms(ms / 8).await;
+            let (tasks, requests) = (self.sim.tasks(), self.messages.requests.borrow());
+            for (node, load) in loads.iter_mut() {
+                load.tasks = load.tasks.min(tasks.get(node).copied().unwrap_or(0));
+                load.requests = requests.get(node).unwrap_or(&0) - before.get(node).unwrap_or(&0);
+            }
+        }
+        loads
+    }
+
+    /// Lets `ms` virtual milliseconds pass, during which the faults and the workload must stay the same. Compares the
+    /// second sixth of that time with the last. `situation` completes the sentence "While …".
+    ///
+    /// # Errors
+    /// Returns a node whose tasks or requests have kept growing.
+    pub async fn check_steady_state(&self, ms: u64, situation: &str) -> ScenarioResult {
+        self.wait_until(ms / 6, &|| false).await;
+        let early = self.measure(ms / 6).await;
+        self.wait_until(ms / 2, &|| false).await;
+        for (node, late) in self.measure(ms / 6).await.iter() {
+            let Some(early) = early.get(node) else { continue };
+            let growth = if late.tasks > 2 * early.tasks + 3 {
+                format!("the number of tasks of {node} grew from {} to {}", early.tasks, late.tasks)
+            } else if late.requests > 3 * early.requests + ms / 60 {
+                format!(
+                    "the requests of {node} grew from {} to {} in {} ms",
+                    early.requests,
+                    late.requests,
+                    ms / 6
+                )
+            } else {
+                continue;
+            };
+            return Err(unmet(
+                DESIGN,
+                format!("While {situation} for {} s, {growth}.", ms / 1_000),
+                "Its work should not grow with the length of an outage. Start a task or a timer only if none is running for \
+                 the same purpose.",
+                self.last_record(*node),
+            ));
+        }
+        Ok(())
+    }
+}

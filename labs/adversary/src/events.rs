@@ -1,0 +1,149 @@
+//! Waits for events of the run, and keeps track of the types that occur.
+
+use labrpc::schema::{Action, Event, Node, Record};
+use labrpc_sim::Latch;
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+
+/// A type of event. Sending a vote is a different type from sending entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EventType {
+    action: Action,
+    /// The kind of message, or 0.
+    detail: u8,
+}
+
+impl From<Action> for EventType {
+    fn from(action: Action) -> EventType {
+        EventType { action, detail: 0 }
+    }
+}
+
+/// Where an event happened.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Scene {
+    pub(crate) node: Node,
+    /// The other node that the event concerns, such as the sender of a message.
+    pub(crate) peer: Option<Node>,
+}
+
+/// The `count`-th next event of a type.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Trigger {
+    pub(crate) event: EventType,
+    /// The node at which the events count; `None` for all.
+    pub(crate) at: Option<Node>,
+    pub(crate) count: u64,
+}
+
+enum Reaction {
+    Release(Latch),
+    Wake(Rc<Alarm>),
+}
+
+#[derive(Default)]
+struct Alarm {
+    scene: Cell<Option<Scene>>,
+    waker: Cell<Option<Waker>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Events {
+    /// The types that nodes have recorded so far, in that order.
+    seen: RefCell<Vec<EventType>>,
+    /// For each action, a bit for each detail in `seen`, and the triggers that wait for it.
+    by_action: RefCell<Vec<ActionState>>,
+}
+
+#[derive(Default)]
+struct ActionState {
+    details: u32,
+    waiting: Vec<(Trigger, Reaction)>,
+}
+
+fn describe(event: &Event) -> (u8, Option<Node>) {
+    match event {
+        Event::Send { kind, to: peer, .. } | Event::Recv { kind, from: peer, .. } => {
+            (*kind as u8, Some((*peer).into()))
+        }
+        Event::KvSend { kind, to: peer, .. } | Event::KvRecv { kind, from: peer, .. } => {
+            (*kind as u8, Some(*peer))
+        }
+        Event::ShardSend { to: peer, .. } | Event::ShardRecv { from: peer, .. } => (0, Some(*peer)),
+        Event::VoteConfirm { candidate_server_id: peer, .. }
+        | Event::AppendConfirm { to: peer, .. }
+        | Event::AppendReject { to: peer, .. }
+        | Event::PutFwd { to: peer, .. }
+        | Event::PutFwdRecvd { from: peer, .. } => (0, Some((*peer).into())),
+        _ => (0, None),
+    }
+}
+
+impl Events {
+    pub(crate) fn observe(&self, record: &Record) {
+        let node = record.at.node;
+        if matches!(node, Node::Net | Node::Run) || matches!(record.event, Event::Printed { .. }) {
+            return;
+        }
+        let (detail, peer) = describe(&record.event);
+        let event = EventType { action: record.event.action(), detail };
+        self.with_state(event, |state| {
+            if state.details & (1 << detail) == 0 {
+                state.details |= 1 << detail;
+                self.seen.borrow_mut().push(event);
+            }
+            state.waiting.retain_mut(|(trigger, reaction)| {
+                trigger.count -= u64::from(trigger.event == event && trigger.at.is_none_or(|at| at == node));
+                match reaction {
+                    _ if trigger.count > 0 => return true,
+                    Reaction::Release(latch) => latch.release(),
+                    Reaction::Wake(alarm) => {
+                        alarm.scene.set(Some(Scene { node, peer }));
+                        alarm.waker.take().into_iter().for_each(Waker::wake);
+                    }
+                }
+                false
+            });
+        });
+    }
+
+    fn with_state(&self, event: EventType, change: impl FnOnce(&mut ActionState)) {
+        let mut states = self.by_action.borrow_mut();
+        states.resize_with(Action::ALL.len(), ActionState::default);
+        change(&mut states[event.action as usize]);
+    }
+
+    pub(crate) fn seen(&self) -> Vec<EventType> {
+        self.seen.borrow().clone()
+    }
+
+    /// Completes at the instant of the event, right after the node's turn.
+    pub(crate) async fn next(&self, trigger: Trigger) -> Scene {
+        let alarm = Rc::new(Alarm::default());
+        self.with_state(trigger.event, |state| state.waiting.push((trigger, Reaction::Wake(alarm.clone()))));
+        poll_fn(|context| {
+            alarm.waker.set(Some(context.waker().clone()));
+            alarm.scene.get().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    pub(crate) fn release_at(&self, trigger: Trigger, latch: Latch) {
+        self.with_state(trigger.event, |state| state.waiting.push((trigger, Reaction::Release(latch))));
+    }
+
+    /// Releases all messages that are held.
+    pub(crate) fn release_all(&self) {
+        for state in self.by_action.borrow_mut().iter_mut() {
+            state.waiting.retain(|(_, reaction)| match reaction {
+                Reaction::Release(latch) => {
+                    latch.release();
+                    false
+                }
+                Reaction::Wake(alarm) => Rc::strong_count(alarm) > 1,
+            });
+        }
+    }
+}

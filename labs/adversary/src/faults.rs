@@ -1,0 +1,173 @@
+//! Faults of servers and links. They can overlap: a link is healed when the last fault that cut it ends.
+
+use crate::Adversary;
+use labrpc::schema::{Node, Server};
+use labrpc_sim::Link;
+use raftlab_types::sorted::SortedMap;
+use std::cell::RefCell;
+
+/// A fault that hits one server, the victim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    Crash,
+    /// The victim's whole group crashes.
+    PowerFailure,
+    Pause,
+    Isolate,
+    /// The victim can send, but not receive.
+    Deafen,
+    /// The victim can receive, but not send.
+    Mute,
+    /// The victim cannot reach one other server.
+    CutLink,
+    /// The victim and some others are cut off from the rest of their group.
+    Partition,
+    /// No server of the victim's group can reach another.
+    Blackout,
+    /// All of the victim's links are slow.
+    Slow,
+}
+
+/// One effect of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Damage {
+    Down(Server),
+    Paused(Server),
+    Cut(Server, Server),
+    Slow(Server, Server),
+}
+
+#[derive(Default)]
+pub(crate) struct Faults {
+    /// The number of faults that cause each damage.
+    active: RefCell<SortedMap<Damage, u32>>,
+    /// The servers that the scenario has shut down.
+    retired: RefCell<Vec<Server>>,
+}
+
+const NANOSECONDS_PER_MS: u64 = 1_000_000;
+
+/// Returns both directions of the links between two sets of servers.
+fn links(left: &[Server], right: &[Server], damage: fn(Server, Server) -> Damage) -> Vec<Damage> {
+    let pairs = left.iter().flat_map(|left| right.iter().map(move |right| (*left, *right)));
+    pairs
+        .filter(|(left, right)| left != right)
+        .flat_map(|(left, right)| [damage(left, right), damage(right, left)])
+        .collect()
+}
+
+impl Adversary {
+    /// Returns the group of a server that may be attacked.
+    pub(crate) fn group_of(&self, server: Server) -> Option<&[Server]> {
+        self.target.groups.iter().find(|group| group.contains(&server)).map(Vec::as_slice)
+    }
+
+    /// Injects a fault. `peer` is the other end of a single link. Returns what [`repair`](Self::repair) undoes.
+    pub(crate) fn inject(&self, fault: Fault, victim: Server, peer: Option<Server>) -> Vec<Damage> {
+        let group = self.group_of(victim).unwrap_or_default();
+        let others: Vec<Server> = group.iter().copied().filter(|other| *other != victim).collect();
+        let damages = match fault {
+            Fault::Crash => vec![Damage::Down(victim)],
+            Fault::PowerFailure => group.iter().copied().map(Damage::Down).collect(),
+            Fault::Pause => vec![Damage::Paused(victim)],
+            Fault::Isolate => links(&[victim], &others, Damage::Cut),
+            Fault::Deafen => others.iter().map(|other| Damage::Cut(*other, victim)).collect(),
+            Fault::Mute => others.iter().map(|other| Damage::Cut(victim, *other)).collect(),
+            Fault::CutLink => {
+                let peer = peer.filter(|peer| others.contains(peer));
+                links(
+                    &[victim],
+                    &peer.map_or_else(|| self.dice.sample(&others, 1..=1), |peer| vec![peer]),
+                    Damage::Cut,
+                )
+            }
+            Fault::Partition => {
+                let allies = (group.len() as u64 / 2).saturating_sub(1);
+                let mut side = self.dice.sample(&others, allies..=allies);
+                if let (Some(ally), Some(peer)) =
+                    (side.first_mut(), peer.filter(|peer| others.contains(peer)))
+                {
+                    *ally = peer;
+                }
+                side.push(victim);
+                let rest: Vec<Server> = others.into_iter().filter(|other| !side.contains(other)).collect();
+                links(&side, &rest, Damage::Cut)
+            }
+            Fault::Blackout => links(group, group, Damage::Cut),
+            Fault::Slow => links(&[victim], &others, Damage::Slow),
+        };
+        damages.iter().for_each(|damage| self.cause(*damage));
+        damages
+    }
+
+    fn cause(&self, damage: Damage) {
+        *self.faults.active.borrow_mut().get_or_default(damage) += 1;
+        match damage {
+            Damage::Down(server) => self.sim.crash(server.into()),
+            Damage::Paused(server) => self.sim.pause(server),
+            Damage::Cut(from, to) => self.sim.cut(from, to),
+            Damage::Slow(from, to) => {
+                self.sim.link(from.into(), to.into(), |link| {
+                    link.delay_ns = 20 * NANOSECONDS_PER_MS..=150 * NANOSECONDS_PER_MS
+                });
+            }
+        }
+    }
+
+    pub(crate) fn repair(&self, damages: &[Damage]) {
+        for damage in damages {
+            let mut active = self.faults.active.borrow_mut();
+            let count = active.get_or_default(*damage);
+            *count = count.saturating_sub(1);
+            if *count == 0 {
+                active.remove(damage);
+                drop(active);
+                self.undo(*damage);
+            }
+        }
+    }
+
+    fn undo(&self, damage: Damage) {
+        match damage {
+            Damage::Down(server) => self.restart(server),
+            Damage::Paused(server) => self.sim.resume(server),
+            Damage::Cut(from, to) => self.sim.heal(from, to),
+            Damage::Slow(from, to) => {
+                self.sim.link(from.into(), to.into(), |link| link.delay_ns = Link::reliable().delay_ns)
+            }
+        }
+    }
+
+    fn restart(&self, server: Server) {
+        let is_needed =
+            !self.sim.is_up(Node::Server(server)) && !self.faults.retired.borrow().contains(&server);
+        if let Some(restart) = self.target.restart.as_ref().filter(|_| is_needed) {
+            restart(server);
+        }
+    }
+
+    /// Ends all faults, and delivers the messages that are held.
+    pub fn heal(&self) {
+        self.attacks.set(self.attacks.get() + 1);
+        self.sim.links(&Link::reliable());
+        self.messages.clear();
+        self.faults.active.take().iter().for_each(|(damage, _)| self.undo(*damage));
+        self.events.release_all();
+    }
+
+    /// Shuts down a server that is no longer needed. It stays down until it is [recalled](Self::recall).
+    pub fn retire(&self, server: Server) {
+        if !self.faults.retired.borrow().contains(&server) {
+            self.faults.retired.borrow_mut().push(server);
+            self.sim.crash(server.into());
+        }
+    }
+
+    /// Starts a server again if it has been [retired](Self::retire).
+    pub fn recall(&self, server: Server) {
+        self.faults.retired.borrow_mut().retain(|retired| *retired != server);
+        if !self.faults.active.borrow().contains_key(&Damage::Down(server)) {
+            self.restart(server);
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Checks, in any run, the duties of a server that are not needed for safety, and so are not rules of the judge. A server
+//! that neglects them makes the cluster slow or unavailable, but only with the wrong timing.
+
+use labrpc::schema::{Event, Kind, Record, Role, Says, Server, Stamp, State};
+use raftlab_types::sorted::SortedMap;
+use scenario::{ScenarioResult, unmet};
+use tracecheck_judge::Witness;
+
+const NANOSECONDS_PER_MS: u64 = 1_000_000;
+/// The shortest election timeout in the labs' configuration.
+const MIN_TIMEOUT_MS: u64 = 300;
+/// Over three times the longest election timeout, and the interval of the quorum check.
+const MAX_SILENCE_MS: u64 = 2_000;
+/// So many equal election timeouts in a row are no coincidence.
+const MAX_EQUAL_TIMEOUTS: u32 = 8;
+
+/// A record, and its time in virtual nanoseconds.
+#[derive(Clone, Copy)]
+struct Moment {
+    at: Stamp,
+    t_ns: u64,
+}
+
+impl Moment {
+    fn witness(self, note: &str) -> Witness {
+        Witness { at: self.at, note: note.to_owned() }
+    }
+
+    fn ms_since(self, earlier: Moment) -> u64 {
+        (self.t_ns - earlier.t_ns) / NANOSECONDS_PER_MS
+    }
+}
+
+/// What is known about a server since it last started or resumed.
+struct Timers {
+    state: State,
+    /// The last event that had to restart the election timer.
+    required_reset: Option<(Moment, &'static str)>,
+    /// The last event that was allowed to restart it.
+    allowed_reset: Moment,
+    /// When each server last replied to this one while it was the leader.
+    replies: SortedMap<Server, Moment>,
+}
+
+#[derive(Default)]
+pub struct Conduct {
+    /// The number of voters; `None` if it can change.
+    voters: Option<usize>,
+    servers: SortedMap<Server, Timers>,
+    /// The last election timeout in nanoseconds, and how often in a row it has occurred.
+    timeout: (u64, u32),
+}
+
+impl Conduct {
+    pub fn new(voters: Option<usize>) -> Conduct {
+        Conduct { voters, ..Conduct::default() }
+    }
+
+    pub fn observe(&mut self, record: &Record) -> ScenarioResult {
+        if let Event::Crash { server_id } | Event::Pause { server_id } = &record.event {
+            self.servers.remove(server_id);
+        }
+        let (Some(server), Some(state)) = (record.server(), record.state) else { return Ok(()) };
+        let now = Moment { at: record.at, t_ns: record.t_ns };
+        let start =
+            || Timers { state, required_reset: None, allowed_reset: now, replies: SortedMap::default() };
+        let timers = self.servers.get_or_insert_with(server, start);
+        // A message that had to wait for the disk is recorded with an older state.
+        if matches!(record.event, Event::Send { .. }) {
+            return Ok(());
+        }
+        let before = std::mem::replace(&mut timers.state, state);
+        if let Some(voters) = self.voters {
+            timers.check_silence(server, before.role, now, voters)?;
+        }
+        if (before.term, before.role) != (state.term, state.role) {
+            timers.allowed_reset = now;
+        }
+        match record.event {
+            Event::Recv { kind, from, term, says, .. } => {
+                let fail = |source, sentence: String, expected: &str| {
+                    Err(unmet(source, sentence, expected, vec![now.witness("the message")]))
+                };
+                match kind {
+                    Kind::AppendRequest | Kind::InstallRequest if term >= before.term => {
+                        (timers.required_reset, timers.allowed_reset) =
+                            (Some((now, "it heard from its leader")), now);
+                        if state.role != Role::Follower || state.leader_id != Some(from) {
+                            let sentence = format!(
+                                "{server} received {} from {from}, the leader of term {term}, but does not follow {from}.",
+                                kind.phrase()
+                            );
+                            return fail(
+                                "§5.2",
+                                sentence,
+                                "It should become a follower, and remember who the leader is.",
+                            );
+                        }
+                    }
+                    Kind::PreVoteRequest
+                        if (before.term, before.voted_for) != (state.term, state.voted_for) =>
+                    {
+                        let sentence = format!(
+                            "A pre-vote request from {from} changed the term or the vote of {server}."
+                        );
+                        return fail(
+                            "thesis §9.6",
+                            sentence,
+                            "It should answer a pre-vote request without changing its state.",
+                        );
+                    }
+                    Kind::AppendReply | Kind::InstallReply => drop(timers.replies.insert(from, now)),
+                    Kind::VoteRequest
+                        if state.voted_for == Some(from)
+                            && (before.term, before.voted_for) != (state.term, state.voted_for) =>
+                    {
+                        timers.required_reset = Some((now, "it granted its vote"));
+                    }
+                    _ => {}
+                }
+                if kind == Kind::VoteRequest && state.voted_for == Some(from) || says == Some(Says::Successor)
+                {
+                    timers.allowed_reset = now;
+                }
+            }
+            Event::PreVoteRequest { .. } => {
+                let timeout = now.t_ns - timers.allowed_reset.t_ns;
+                timers.allowed_reset = now;
+                if let Some((reset, what)) = timers.required_reset.take() {
+                    let ms = now.ms_since(reset);
+                    if ms < MIN_TIMEOUT_MS {
+                        return Err(unmet(
+                            "§5.2",
+                            format!("{server} requested pre-votes only {ms} ms after {what}."),
+                            format!(
+                                "It should have restarted its election timer then, with at least {MIN_TIMEOUT_MS} ms."
+                            ),
+                            vec![reset.witness(what), now.witness("the timeout")],
+                        ));
+                    }
+                }
+                return self.count_timeout(timeout, now);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn count_timeout(&mut self, timeout: u64, now: Moment) -> ScenarioResult {
+        // The request is often the record that shows a change of role.
+        if timeout == 0 {
+            return Ok(());
+        }
+        self.timeout = (timeout, if timeout == self.timeout.0 { self.timeout.1 + 1 } else { 1 });
+        if self.timeout.1 < MAX_EQUAL_TIMEOUTS {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.2",
+            format!(
+                "{MAX_EQUAL_TIMEOUTS} election timeouts in a row took exactly {} ms.",
+                timeout / NANOSECONDS_PER_MS
+            ),
+            "Each should be chosen at random. Otherwise candidates can split the vote forever.",
+            vec![now.witness("the last of them")],
+        ))
+    }
+}
+
+impl Timers {
+    /// Checks that a server has not waited too long for a quorum or a leader. `role` is its role while it waited.
+    fn check_silence(&self, server: Server, role: Role, now: Moment, voters: usize) -> ScenarioResult {
+        if now.ms_since(self.allowed_reset) <= MAX_SILENCE_MS {
+            return Ok(());
+        }
+        if role != Role::Leader {
+            return Err(unmet(
+                "§5.2",
+                format!(
+                    "{server} has not heard from a leader for {} ms, but has not started an election.",
+                    now.ms_since(self.allowed_reset)
+                ),
+                "Its election timer should run whenever it is not the leader. Only a leader's message or a vote that it grants \
+                 should restart the timer.",
+                vec![
+                    self.allowed_reset.witness("the last reason to restart the timer"),
+                    now.witness("still waiting"),
+                ],
+            ));
+        }
+        let recent = self.replies.iter().filter(|(_, reply)| now.ms_since(*reply) <= MAX_SILENCE_MS).count();
+        if 2 * (recent + 1) > voters {
+            return Ok(());
+        }
+        Err(unmet(
+            "thesis §6.2",
+            format!(
+                "{server} is still the leader, although only {recent} of the other servers have replied in the last 2 s."
+            ),
+            "A leader that receives no replies from a quorum should step down.",
+            vec![now.witness("still the leader")],
+        ))
+    }
+}

@@ -1,0 +1,50 @@
+//! The configurations that have been committed, to compare with what administrators were told.
+
+use labrpc::schema::{Event, Index, Record, Server, Stamp, Term};
+use raftlab_types::sorted::SortedMap;
+
+/// A configuration in the log.
+#[derive(Clone, Debug)]
+pub struct Configuration {
+    pub voters: Vec<Server>,
+    pub learners: Vec<Server>,
+    pub is_joint: bool,
+    /// The record that shows it; `None` for the initial one.
+    pub at: Option<Stamp>,
+}
+
+pub struct Configurations {
+    appended: SortedMap<(Index, Term), Configuration>,
+    /// In the order of the log, beginning with the initial one.
+    pub committed: Vec<Configuration>,
+    commit_index: Index,
+}
+
+impl Configurations {
+    pub fn new(voters: Vec<Server>) -> Configurations {
+        let initial = Configuration { voters, learners: Vec::new(), is_joint: false, at: None };
+        Configurations { appended: SortedMap::default(), committed: vec![initial], commit_index: 0 }
+    }
+
+    pub fn observe(&mut self, record: &Record) {
+        match &record.event {
+            Event::ConfigEntry { index, entry_term, voters, voters_outgoing, learners } => {
+                let (voters, learners, is_joint) =
+                    (voters.clone(), learners.clone(), !voters_outgoing.is_empty());
+                self.appended
+                    .insert((*index, *entry_term), Configuration { voters, learners, is_joint, at: None });
+            }
+            Event::CoordCommit { index, entry_term, .. } if *index > self.commit_index => {
+                self.commit_index = *index;
+                let committed = self.appended.get(&(*index, *entry_term)).cloned();
+                self.committed
+                    .extend(committed.map(|committed| Configuration { at: Some(record.at), ..committed }));
+            }
+            _ => {}
+        }
+    }
+
+    pub fn latest(&self) -> &Configuration {
+        self.committed.last().expect("there is an initial configuration")
+    }
+}

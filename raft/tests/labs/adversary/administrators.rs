@@ -1,0 +1,231 @@
+//! Administrators who ask for any change or transfer, at any time, and who believe what they are told.
+
+use crate::cluster::Cluster;
+use adversary::{Adversary, Dice, Task};
+use monitors::raft::Configurations;
+use raft::core::{ChangeError, Membership, Role, Server};
+use scenario::{ScenarioResult, list, unmet};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// A request to change the membership.
+struct Request {
+    voters: Vec<Server>,
+    /// The number of configurations that had been committed before it.
+    since: usize,
+    /// Set if the answer says that the membership is unchanged.
+    refusal: Option<(Server, ChangeError)>,
+    task: Option<Task>,
+}
+
+#[derive(Clone)]
+pub(super) struct Administrators {
+    cluster: Cluster,
+    adversary: Adversary,
+    dice: Rc<Dice>,
+    configurations: Rc<RefCell<Configurations>>,
+    requests: Rc<RefCell<Vec<Request>>>,
+}
+
+impl Administrators {
+    pub(super) fn new(
+        cluster: &Cluster,
+        adversary: &Adversary,
+        dice: &Rc<Dice>,
+        voters: Vec<Server>,
+    ) -> Administrators {
+        let configurations = Rc::new(RefCell::new(Configurations::new(voters)));
+        let observer = configurations.clone();
+        adversary.monitor(Box::new(move |record| {
+            observer.borrow_mut().observe(record);
+            Ok(())
+        }));
+        let (cluster, adversary, dice) = (cluster.clone(), adversary.clone(), dice.clone());
+        Administrators { cluster, adversary, dice, configurations, requests: Rc::default() }
+    }
+
+    /// Returns the voters and learners of the last committed configuration.
+    pub(super) fn members(&self) -> Vec<Server> {
+        let configurations = self.configurations.borrow();
+        let mut members = [&configurations.latest().voters[..], &configurations.latest().learners].concat();
+        members.sort_unstable();
+        members
+    }
+
+    /// Sends a server a random request.
+    pub(super) fn ask(&self, server: Server) {
+        if self.dice.percent(70) {
+            self.change(server, self.draw_membership());
+        } else {
+            self.transfer(server, self.dice.percent(70).then(|| self.dice.pick(&self.cluster.all())));
+        }
+    }
+
+    fn draw_membership(&self) -> Membership {
+        let all = self.cluster.all();
+        let voters = self.dice.sample(&all, self.dice.pick(&[1..=2, 2..=3, 3..=3, 3..=5]));
+        let learners = all.into_iter().filter(|server| !voters.contains(server) && self.dice.percent(25));
+        Membership::of(voters.clone()).with_learners(learners)
+    }
+
+    /// Starts the servers of a configuration and notes the request for it. Returns the request's number.
+    fn prepare(&self, members: &Membership) -> usize {
+        members.all().into_iter().for_each(|server| self.adversary.recall(server));
+        let (voters, since) =
+            (members.voters().iter().copied().collect(), self.configurations.borrow().committed.len());
+        let mut requests = self.requests.borrow_mut();
+        requests.push(Request { voters, since, refusal: None, task: None });
+        requests.len() - 1
+    }
+
+    fn change(&self, server: Server, members: Membership) {
+        let Some(raft) = self.cluster.raft(server) else { return };
+        let (this, number) = (self.clone(), self.prepare(&members));
+        let request = format!("to make {} the voters", list(&self.requests.borrow()[number].voters));
+        let task = async move {
+            match raft.change(members.clone()).await {
+                Ok(()) => return this.complete(server, number, &members),
+                Err(ChangeError::NotLeader(_)) => {}
+                Err(error) => this.requests.borrow_mut()[number].refusal = Some((server, error)),
+            }
+            Ok(())
+        };
+        let task = self.adversary.spawn(server.into(), &request, Box::pin(task));
+        self.requests.borrow_mut()[number].task = Some(task);
+    }
+
+    /// Checks that a change that is reported as done is committed, and shuts down the servers that it has removed.
+    fn complete(&self, server: Server, number: usize, members: &Membership) -> ScenarioResult {
+        let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
+        let Request { voters, since, .. } = &requests[number];
+        let committed = &configurations.committed[since - 1..];
+        if !committed.iter().any(|committed| !committed.is_joint && committed.voters == *voters) {
+            let latest = configurations.latest();
+            let kind = if latest.is_joint {
+                "is joint"
+            } else {
+                &format!("has the voters {}", list(&latest.voters))
+            };
+            return Err(unmet(
+                "§6",
+                format!(
+                    "{server} reported that {} are now the voters, but the last committed configuration {kind}.",
+                    list(voters)
+                ),
+                "It should report success only when the new configuration is committed. Until then, the old servers are still \
+                 needed.",
+                self.cluster.last_records(&[server]),
+            ));
+        }
+        // Another request may need the old servers, unless it was made earlier and has been answered.
+        let is_running = |request: &Request| request.task.as_ref().is_some_and(Task::is_running);
+        let is_alone = number + 1 == requests.len() && !requests[..number].iter().any(is_running);
+        let is_current = committed.last().is_some_and(|last| !last.is_joint && last.voters == *voters);
+        drop(configurations);
+        if is_alone && is_current && self.dice.percent(70) {
+            self.cluster
+                .others(&Vec::from_iter(members.all()))
+                .into_iter()
+                .for_each(|server| self.adversary.retire(server));
+        }
+        Ok(())
+    }
+
+    fn transfer(&self, server: Server, to: Option<Server>) {
+        let (Some(raft), cluster) = (self.cluster.raft(server), self.cluster.clone()) else { return };
+        let successor = to.map_or("any other voter".to_owned(), |to| to.to_string());
+        let request = format!("to transfer leadership to {successor}");
+        let task = async move {
+            let (term, members) = (raft.state().term, raft.members());
+            let result = raft.transfer(to).await;
+            let state = raft.state();
+            if result.is_ok()
+                && to != Some(server)
+                && (state.role, state.term) == (Role::Leader, term)
+                && members.voters().len() > 1
+            {
+                return Err(unmet(
+                    "thesis §3.10",
+                    format!(
+                        "{server} reported that it had transferred leadership to {successor}, but it is still the leader."
+                    ),
+                    "It should report success only when it is no longer the leader.",
+                    cluster.last_records(&[server]),
+                ));
+            }
+            Ok(())
+        };
+        self.adversary.spawn(server.into(), &request, Box::pin(task));
+    }
+
+    /// Waits until no change is in progress, and checks that each one was requested and not refused.
+    pub(super) async fn settle(&self) -> ScenarioResult {
+        let cluster = &self.cluster;
+        let is_settled = || {
+            let leader = cluster.leader_among(&self.members()).and_then(|leader| cluster.raft(leader));
+            leader.is_some_and(|raft| {
+                !raft.members().is_joint() && raft.state().commit_index == raft.state().last_index
+            }) && cluster.agreed_leader(&self.members()).is_some()
+        };
+        if !self.adversary.wait_until(10_000, &is_settled).await {
+            cluster.await_leader(&self.members(), 5_000).await?;
+            cluster.await_completion().await?;
+        }
+        let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
+        let simple = configurations.committed.iter().enumerate().filter(|(_, committed)| !committed.is_joint);
+        for ((_, old), (position, new)) in simple.clone().zip(simple.skip(1)) {
+            let mut matching =
+                requests.iter().filter(|request| request.voters == new.voters && request.since <= position);
+            if let Some(Request { refusal: Some((server, error)), .. }) = matching.clone().next_back()
+                && old.voters != new.voters
+                && matching.all(|request| request.refusal.is_some())
+            {
+                return Err(unmet(
+                    "§6",
+                    format!(
+                        "{server} answered `{error:?}` to a request to make {} the voters, but that change took effect.",
+                        list(&new.voters)
+                    ),
+                    "That answer says that the membership is unchanged. If the change may still be completed, it should answer \
+                     `NotLeader`.",
+                    new.at
+                        .map(|at| tracecheck::Witness { at, note: "the change is committed".to_owned() })
+                        .into_iter()
+                        .collect(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that requests succeed when there are no faults.
+    pub(super) async fn check_service(&self) -> ScenarioResult {
+        let cluster = &self.cluster;
+        for _ in 0..2 {
+            let members = self.draw_membership();
+            self.prepare(&members);
+            cluster.change(&cluster.all(), members.clone()).await?;
+            cluster.await_members(&Vec::from_iter(members.all()), members.clone()).await?;
+            self.settle().await?;
+            let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
+            let to = self.dice.pick(&self.members());
+            let result = cluster.transfer_at(leader, to).await?;
+            let (successor, _) = cluster.await_leader(&self.members(), 5_000).await?;
+            let is_voter = members.voters().contains(&to);
+            if (is_voter && result.is_ok() && successor != to)
+                || (!is_voter && result != Err(ChangeError::NoVote))
+            {
+                let role = if is_voter { "voter" } else { "learner" };
+                return Err(unmet(
+                    "thesis §3.10",
+                    format!(
+                        "Without faults, {leader} was asked to transfer leadership to {to}, a {role}. It answered `{result:?}`, and {successor} is the leader."
+                    ),
+                    "It should transfer leadership to the requested voter, and answer `NoVote` for a learner.",
+                    cluster.last_records(&[leader, to]),
+                ));
+            }
+        }
+        Ok(())
+    }
+}
