@@ -12,6 +12,9 @@ use crate::setup::Setup;
 use adversary::{Adversary, Dice, Target};
 use clients::Clients;
 use labrpc::schema::Action;
+use monitors::kv::{Conduct, Limits};
+use std::time::Duration;
+use std::rc::Rc;
 use scenario::{Run, Scenario, ScenarioResult};
 
 /// Returns one scenario for each part.
@@ -45,15 +48,17 @@ fn single_server(seed: u64) -> Run {
         let repeats = seed % 2 == 0;
         let adversary = Adversary::new(
             &lone.sim,
-            Target { groups: vec![vec![SERVER]], milestones, restart: None, repeats },
+            Target { groups: vec![vec![SERVER]], milestones, election: None, restart: None, repeats },
         );
-        let clients = Clients::new(&lone.sim, &adversary, Dice::new(seed, NAME), &lone.unanswered, repeats);
+        let mut conduct = Conduct::new(Limits { waiting: usize::MAX, no_quorum: Duration::from_secs(600) });
+        adversary.monitor(Box::new(move |record| conduct.observe(record)));
+        let clients = Clients::new(&lone.sim, &adversary, Dice::new(seed, NAME), &lone.unanswered, repeats, &Rc::default());
         adversary.supervise(Box::pin(attack_single_server(lone, adversary.clone(), clients))).await
     })
 }
 
 async fn attack_single_server(lone: LoneWorld, adversary: Adversary, clients: Clients) -> ScenarioResult {
-    for _ in 0..6 {
+    for _ in 0..10 {
         let work = clients.start(&[SERVER], true);
         adversary.attack();
         for _ in 0..4 {

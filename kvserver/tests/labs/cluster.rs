@@ -31,7 +31,8 @@ pub struct Cluster {
     pub(crate) sim: Sim,
     setup: Rc<Setup>,
     running: Rc<RefCell<BTreeMap<Server, KvServer>>>,
-    clients: Rc<Cell<u32>>,
+    /// The number of clients so far.
+    pub(crate) clients: Rc<Cell<u32>>,
     helper: Rc<dyn Host>,
     pub(crate) counts: Counts,
 }

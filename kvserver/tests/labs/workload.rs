@@ -71,6 +71,11 @@ impl Workload {
         Workload { unanswered: unanswered.clone(), ..Workload::new(sim) }
     }
 
+    /// Tells the clients to start no further operation.
+    pub(crate) fn stop(&self) {
+        self.going.set(false);
+    }
+
     /// Whether the clients should start further operations.
     pub(crate) fn is_going(&self) -> bool {
         self.going.get()
@@ -136,7 +141,7 @@ impl Workload {
 
     /// Stops all clients. Each must finish its current operation within `within_ms`.
     pub(crate) async fn finish(&self, within_ms: u64) -> ScenarioResult {
-        self.going.set(false);
+        self.stop();
         for _ in 0..within_ms / 10 {
             if self.working.get() == 0 {
                 return Ok(());

@@ -3,19 +3,20 @@
 use crate::Adversary;
 use crate::events::{EventType, Scene, Trigger};
 use crate::faults::Fault;
-use crate::messages::{Filter, Release, Rule, Treatment};
+use crate::messages::{Rule, Scope};
 use labrpc::schema::{Action, Node, Server};
 use labrpc_sim::Link;
 use std::future::{Future, poll_fn};
+use std::ops::RangeInclusive;
 use std::pin::pin;
-use std::rc::Rc;
 use std::task::Poll;
 
 /// What a trap does.
 #[derive(Clone, Debug)]
 enum Blow {
     Server(Fault),
-    Messages(Rule),
+    /// Applies to the calls that the victim makes, or else to those that it serves.
+    Messages { rule: Rule, is_caller: bool },
 }
 
 /// Whom a trap hits.
@@ -38,10 +39,18 @@ struct Trap {
     max_delay_ms: u64,
     blow: Blow,
     aim: Aim,
-    max_duration_ms: u64,
+    duration_ms: RangeInclusive<u64>,
+    /// The time from the beginning of a fault until the trap is set again. Faults can overlap.
+    pause_ms: RangeInclusive<u64>,
     /// An event that ends the fault early, anywhere.
     end: Option<EventType>,
 }
+
+/// The longest time for which a message can be in the network after an attack, apart from the usual delay.
+pub const MAX_LATE_MS: u64 = 600;
+
+/// Longer than any attack, in virtual milliseconds.
+const NEVER: u64 = 60_000;
 
 /// The faults that leave the other servers alone.
 const LOCAL_FAULTS: [Fault; 7] =
@@ -72,23 +81,28 @@ impl Adversary {
     pub fn attack(&self) {
         let lossy = Link::unreliable();
         let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy.clone() };
-        let late = Link { late_replies: (100, Link::reordering().late_replies.1), ..jitter.clone() };
+        let late = Link { late_replies: (100, 0..=MAX_LATE_MS * 1_000_000), ..jitter.clone() };
         let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy, jitter, late]);
         self.sim.links(&link.duplicating(if self.target.repeats { self.dice.pick(&[0, 0, 200]) } else { 0 }));
         let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
-        // Without a fault of a server that strikes on its own, most rare events would never happen.
-        self.set(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
-        for _ in 0..self.dice.draw(1..=2) {
-            self.set(self.draw_trap(self.draw_fault(&faults)));
+        if let Some(election) = self.target.election.filter(|_| self.dice.percent(20)) {
+            self.repeat_elections(election);
+        } else {
+            // Without a fault that strikes on its own, most rare events would never happen.
+            self.set(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
+            for _ in 0..self.dice.draw(1..=2) {
+                self.set(self.draw_trap(self.draw_fault(&faults)));
+            }
         }
-        for _ in 0..self.dice.draw(1..=3) {
-            self.set(self.draw_trap(self.draw_rule()));
+        for _ in 0..self.dice.draw(0..=2) {
+            self.set(self.draw_trap(self.draw_message_fault()));
         }
+        self.disturb_methods();
     }
 
     /// Begins an attack on one server, which the others of its group should hardly notice.
     pub fn attack_only(&self, victim: Server) {
-        for blow in [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_rule()] {
+        for blow in [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_message_fault()] {
             self.set(Trap { aim: Aim::Only(victim), event: None, ..self.draw_trap(blow) });
         }
     }
@@ -126,7 +140,7 @@ impl Adversary {
     }
 
     /// Chooses among types of events, not among events, so a rare one is as likely as a heartbeat.
-    fn draw_event(&self) -> EventType {
+    pub(crate) fn draw_event(&self) -> EventType {
         let seen = self.events.seen();
         if seen.is_empty() || self.dice.percent(65) {
             self.dice.pick(&self.target.milestones).into()
@@ -135,37 +149,29 @@ impl Adversary {
         }
     }
 
-    fn draw_rule(&self) -> Blow {
-        let dice = &self.dice;
-        let release = |max_counts: &[u64]| Release {
-            event: self.draw_event(),
-            at_caller: dice.percent(60),
-            max_count: dice.pick(max_counts),
-        };
-        let repeat = if self.target.repeats { Treatment::Repeat } else { Treatment::Hold };
-        let treatment =
-            dice.pick(&[Treatment::Lose, Treatment::Hold, Treatment::Hold, Treatment::Hold, repeat, repeat]);
-        let methods = self.messages.methods();
-        Blow::Messages(Rule {
-            treatment,
-            is_caller: dice.percent(65),
-            is_reply: treatment != Treatment::Repeat && dice.percent(55),
-            method: (!methods.is_empty() && dice.percent(35)).then(|| dice.pick(&methods)),
-            percent: dice.pick(&[25, 60, 100]),
-            release: release(&[1, 2, 4]),
-            release_of_reply: dice.percent(50).then(|| release(&[1, 4, 16])),
-        })
+    fn draw_message_fault(&self) -> Blow {
+        Blow::Messages { rule: self.draw_rule(), is_caller: self.dice.percent(65) }
+    }
+
+    /// Cuts off the whole group soon after each election, until the leader has given up. No log gets ahead of the others in
+    /// the meantime, so the same server often leads again, and gets the replies from its own past.
+    fn repeat_elections(&self, election: Action) {
+        let trap = Trap { max_count: 1, end: None, aim: Aim::Node, ..self.draw_trap(Blow::Server(Fault::Blackout)) };
+        let trap = Trap { duration_ms: 1_200..=1_300, pause_ms: 1_200..=1_200, ..trap };
+        self.set(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
+        self.set(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
     }
 
     fn draw_trap(&self, blow: Blow) -> Trap {
-        let dice = &self.dice;
+        let (dice, longest) = (&self.dice, self.dice.pick(&[100, 700, 1_500, 1_500]));
         Trap {
             event: Some(self.draw_event()),
             max_count: dice.pick(&[1, 1, 3, 8]),
             max_delay_ms: dice.pick(&[0, 0, 3, 30]),
             blow,
             aim: dice.pick(&[Aim::Node, Aim::Node, Aim::Node, Aim::Peer]),
-            max_duration_ms: dice.pick(&[100, 700, 1_500, 1_500]),
+            duration_ms: longest / 3..=longest,
+            pause_ms: longest / 6..=longest,
             end: dice.percent(30).then(|| self.draw_event()),
         }
     }
@@ -179,10 +185,8 @@ impl Adversary {
                 if this.attacks.get() != attack {
                     return;
                 }
-                let duration_ms = this.dice.draw(trap.max_duration_ms / 3..=trap.max_duration_ms);
-                this.spring(&trap, scene, duration_ms);
-                // The next fault may overlap with this one.
-                this.sleep_ms(this.dice.draw(duration_ms / 4..=duration_ms)).await;
+                this.spring(&trap, scene, this.dice.draw(trap.duration_ms.clone()));
+                this.sleep_ms(this.dice.draw(trap.pause_ms.clone())).await;
             }
         };
         self.sim.spawn(Node::Run, Box::pin(task));
@@ -217,11 +221,11 @@ impl Adversary {
                 let damages = self.inject(*fault, server, peer.and_then(Node::server));
                 Box::new(move |this| this.repair(&damages))
             }
-            Blow::Messages(rule) => {
+            Blow::Messages { rule, is_caller } => {
                 let peer = peer.or_else(neighbor).filter(|peer| *peer != victim && self.dice.percent(50));
-                let filter = Rc::new(Filter { rule: rule.clone(), node: victim, peer });
-                self.messages.add(filter.clone());
-                Box::new(move |this| this.messages.remove(&filter))
+                let (caller, callee) = if *is_caller { (Some(victim), peer) } else { (peer, Some(victim)) };
+                let added = self.messages.add(rule.clone(), Scope { caller, callee });
+                Box::new(move |this| this.messages.remove(&added))
             }
         };
         let (this, attack, end) = (self.clone(), self.attacks.get(), trap.end);

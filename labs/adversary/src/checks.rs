@@ -13,6 +13,9 @@ use tracecheck_judge::Witness;
 
 const DESIGN: &str = "the course's design";
 
+/// One to each of five servers every 10 ms.
+const MAX_REQUESTS_PER_S: u64 = 500;
+
 #[derive(Default)]
 pub(crate) struct Checks {
     /// The first expectation that a task or a monitor found unmet.
@@ -156,9 +159,9 @@ impl Adversary {
     /// # Errors
     /// Returns a node whose tasks or requests have kept growing.
     pub async fn check_steady_state(&self, ms: u64, situation: &str) -> ScenarioResult {
-        self.wait_until(ms / 6, &|| false).await;
+        self.wait_ms(ms / 6).await;
         let early = self.measure(ms / 6).await;
-        self.wait_until(ms / 2, &|| false).await;
+        self.wait_ms(ms / 2).await;
         for (node, late) in self.measure(ms / 6).await.iter() {
             let Some(early) = early.get(node) else { continue };
             let growth = if late.tasks > 2 * early.tasks + 3 {
@@ -170,14 +173,16 @@ impl Adversary {
                     late.requests,
                     ms / 6
                 )
+            } else if late.requests > MAX_REQUESTS_PER_S * ms / 6_000 {
+                format!("{node} still sent {} requests in the last {} ms", late.requests, ms / 6)
             } else {
                 continue;
             };
             return Err(unmet(
                 DESIGN,
                 format!("While {situation} for {} s, {growth}.", ms / 1_000),
-                "Its work should not grow with the length of an outage. Start a task or a timer only if none is running for \
-                 the same purpose.",
+                "Its work should be small, and not grow with the length of an outage. It should pause between attempts, and \
+                 start a task only if none is running for the same purpose.",
                 self.last_record(*node),
             ));
         }

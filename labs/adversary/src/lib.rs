@@ -19,6 +19,7 @@ mod events;
 mod faults;
 mod messages;
 
+pub use attack::MAX_LATE_MS;
 pub use checks::Task;
 pub use dice::Dice;
 
@@ -39,6 +40,8 @@ pub struct Target {
     pub groups: Vec<Vec<Server>>,
     /// The events that mark progress in the protocol. Faults follow these more often than other events.
     pub milestones: Vec<Action>,
+    /// The event with which a server takes the lead, if there is one. Many messages are held until then.
+    pub election: Option<Action>,
     /// Starts a server that has crashed; `None` if servers must not crash.
     pub restart: Option<Box<dyn Fn(Server)>>,
     /// Whether requests may arrive twice.
@@ -100,6 +103,14 @@ impl Adversary {
             self.sleep_ms(5).await;
         }
         condition()
+    }
+
+    /// Lets exactly this much virtual time pass.
+    pub async fn wait_ms(&self, ms: u64) {
+        let end = self.sim.now() + Duration::from_millis(ms);
+        while self.sim.now() < end {
+            self.sim.sleep(end - self.sim.now()).await;
+        }
     }
 
     /// Waits in virtual time. Shrinking can shorten this wait, so no expectation may depend on its length.

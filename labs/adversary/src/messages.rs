@@ -5,7 +5,7 @@ use crate::events::{EventType, Trigger};
 use labrpc::schema::Node;
 use labrpc_sim::{Handling, Latch, Message, MessageType};
 use raftlab_types::sorted::SortedMap;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) struct Release {
     pub(crate) event: EventType,
     /// Whether the event must happen at the caller, or else at the node that was called.
     pub(crate) at_caller: bool,
-    /// Each message waits for up to so many events. With more than one, the messages trickle in.
+    /// The message waits for up to so many events.
     pub(crate) max_count: u64,
 }
 
@@ -29,51 +29,56 @@ pub(crate) struct Release {
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub(crate) treatment: Treatment,
-    /// Whether the rule applies to the calls that a node makes, or else to those that it serves.
-    pub(crate) is_caller: bool,
     pub(crate) is_reply: bool,
     /// The only method that the rule applies to, if any.
     pub(crate) method: Option<MessageType>,
     pub(crate) percent: u64,
-    pub(crate) release: Release,
-    /// If set, the reply to a request that was held is held too.
-    pub(crate) release_of_reply: Option<Release>,
+    /// If this is `None`, each message gets its own.
+    pub(crate) release: Option<Release>,
 }
 
-/// A rule that applies to the messages between a node and a peer, or between the node and all others.
-pub(crate) struct Filter {
-    pub(crate) rule: Rule,
-    pub(crate) node: Node,
-    pub(crate) peer: Option<Node>,
+/// The calls that a rule applies to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Scope {
+    pub(crate) caller: Option<Node>,
+    pub(crate) callee: Option<Node>,
 }
 
 #[derive(Default)]
 pub(crate) struct Messages {
-    filters: RefCell<Vec<Rc<Filter>>>,
-    /// How to release the replies to the requests that have been held, by caller.
-    replies: RefCell<SortedMap<Node, Release>>,
-    /// The types of requests that have been sent so far.
-    methods: RefCell<Vec<MessageType>>,
+    rules: RefCell<Vec<Rc<(Rule, Scope)>>>,
+    /// How many of 100 replies to held requests are held too.
+    pub(crate) held_twice_percent: Cell<u64>,
+    /// The methods that have been called so far, and how often.
+    pub(crate) methods: RefCell<Vec<(MessageType, u64)>>,
     /// The number of requests that each node has sent.
     pub(crate) requests: RefCell<SortedMap<Node, u64>>,
 }
 
 impl Messages {
-    pub(crate) fn add(&self, filter: Rc<Filter>) {
-        self.filters.borrow_mut().push(filter);
+    /// Applies a rule until the result is [removed](Messages::remove).
+    pub(crate) fn add(&self, rule: Rule, scope: Scope) -> Rc<(Rule, Scope)> {
+        let added = Rc::new((rule, scope));
+        self.rules.borrow_mut().push(added.clone());
+        added
     }
 
-    pub(crate) fn remove(&self, filter: &Rc<Filter>) {
-        self.filters.borrow_mut().retain(|other| !Rc::ptr_eq(other, filter));
+    pub(crate) fn remove(&self, added: &Rc<(Rule, Scope)>) {
+        self.rules.borrow_mut().retain(|other| !Rc::ptr_eq(other, added));
     }
 
     pub(crate) fn clear(&self) {
-        self.filters.take();
-        self.replies.take();
+        self.rules.take();
+        self.held_twice_percent.take();
     }
 
-    pub(crate) fn methods(&self) -> Vec<MessageType> {
-        self.methods.borrow().clone()
+    fn count(&self, caller: Node, method: MessageType) {
+        *self.requests.borrow_mut().get_or_default(caller) += 1;
+        let mut methods = self.methods.borrow_mut();
+        match methods.iter_mut().find(|(known, _)| *known == method) {
+            Some((_, count)) => *count += 1,
+            None => methods.push((method, 1)),
+        }
     }
 }
 
@@ -83,40 +88,64 @@ impl Adversary {
         let (caller, callee) = if kind.is_reply { (to, from) } else { (from, to) };
         let method = MessageType { is_reply: false, ..kind };
         if !kind.is_reply {
-            *self.messages.requests.borrow_mut().get_or_default(from) += 1;
-            let mut methods = self.messages.methods.borrow_mut();
-            if !methods.contains(&method) {
-                methods.push(method);
-            }
+            self.messages.count(caller, method);
         }
         let latch = |Release { event, at_caller, max_count }| {
             let (latch, at) = (Latch::default(), Some(if at_caller { caller } else { callee }));
-            self.events
-                .release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
+            self.events.release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
             latch
         };
-        if let Some(release) = self.messages.replies.borrow().get(&caller).filter(|_| answers_held) {
-            return Some(Handling::Hold(latch(*release)));
+        // Such a reply is recent, but is about an old request.
+        if answers_held && self.dice.percent(self.messages.held_twice_percent.get()) {
+            return Some(Handling::Hold(latch(Release { event: self.draw_event(), at_caller: true, max_count: 4 })));
         }
-        let filters = self.messages.filters.borrow();
-        let Filter { rule, .. } = &**filters.iter().find(|filter| {
-            let Filter { rule, node, peer } = &***filter;
-            let (own, other) = if rule.is_caller { (caller, callee) } else { (callee, caller) };
-            own == *node
-                && rule.is_reply == kind.is_reply
-                && peer.is_none_or(|peer| peer == other)
+        let rules = self.messages.rules.borrow();
+        let (rule, _) = &**rules.iter().find(|added| {
+            let (rule, scope) = &***added;
+            rule.is_reply == kind.is_reply
+                && scope.caller.is_none_or(|only| only == caller)
+                && scope.callee.is_none_or(|only| only == callee)
                 && rule.method.is_none_or(|only| only == method)
                 && self.dice.percent(rule.percent)
         })?;
+        let release = || rule.release.unwrap_or_else(|| self.draw_release());
         Some(match rule.treatment {
             Treatment::Lose => Handling::Lose,
-            Treatment::Repeat => Handling::Repeat(latch(rule.release)),
-            Treatment::Hold => {
-                if let Some(release) = rule.release_of_reply {
-                    self.messages.replies.borrow_mut().insert(caller, release);
-                }
-                Handling::Hold(latch(rule.release))
-            }
+            Treatment::Hold => Handling::Hold(latch(release())),
+            Treatment::Repeat => Handling::Repeat(latch(release())),
         })
+    }
+
+    pub(crate) fn draw_release(&self) -> Release {
+        match self.target.election.filter(|_| self.dice.percent(40)) {
+            Some(election) => Release { event: election.into(), at_caller: self.dice.percent(85), max_count: 1 },
+            None => Release { event: self.draw_event(), at_caller: self.dice.percent(50), max_count: self.dice.pick(&[1, 2, 4]) },
+        }
+    }
+
+    pub(crate) fn draw_rule(&self) -> Rule {
+        let (dice, methods) = (&self.dice, self.messages.methods.borrow());
+        let repeat = if self.target.repeats { Treatment::Repeat } else { Treatment::Hold };
+        let treatment = dice.pick(&[Treatment::Lose, Treatment::Hold, Treatment::Hold, Treatment::Hold, repeat, repeat]);
+        Rule {
+            treatment,
+            is_reply: treatment != Treatment::Repeat && dice.percent(50),
+            method: (!methods.is_empty() && dice.percent(35)).then(|| dice.pick(&methods).0),
+            percent: dice.pick(&[25, 60, 100]),
+            release: dice.percent(50).then(|| self.draw_release()),
+        }
+    }
+
+    /// Interferes with some methods everywhere. A rare method is hit more often, so that each gets its share of trouble.
+    pub(crate) fn disturb_methods(&self) {
+        let methods = self.messages.methods.borrow().clone();
+        let total: u64 = methods.iter().map(|(_, count)| count).sum();
+        for (method, count) in methods.into_iter().filter(|_| self.dice.percent(50)) {
+            let rule = self.draw_rule();
+            let share = if 5 * count > total { 15 } else { 40 };
+            let percent = if rule.treatment == Treatment::Repeat { 2 * share } else { share };
+            self.messages.add(Rule { method: Some(method), percent, release: None, ..rule }, Scope::default());
+        }
+        self.messages.held_twice_percent.set(self.dice.pick(&[0, 70, 100]));
     }
 }

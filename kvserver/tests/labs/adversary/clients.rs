@@ -89,6 +89,7 @@ pub(super) struct Clients {
     unanswered: Rc<RefCell<Unanswered>>,
     /// A client that gives up cannot know whether the network will repeat a request that was refused.
     are_patient: bool,
+    /// The number of clients so far.
     count: Rc<Cell<u32>>,
 }
 
@@ -99,10 +100,11 @@ impl Clients {
         dice: Dice,
         unanswered: &Rc<RefCell<Unanswered>>,
         are_patient: bool,
+        count: &Rc<Cell<u32>>,
     ) -> Clients {
         let (sim, adversary, dice, unanswered) =
             (sim.clone(), adversary.clone(), Rc::new(dice), unanswered.clone());
-        Clients { sim, adversary, dice, unanswered, are_patient, count: Rc::default() }
+        Clients { sim, adversary, dice, unanswered, are_patient, count: count.clone() }
     }
 
     /// Starts a client that knows these servers, in this order.
@@ -199,7 +201,8 @@ impl Clients {
                     return Err(fail(format!("sent {sent} requests in {ms} ms"), expected));
                 }
                 Some(Ok(outcome)) => operations.observe(&outcome),
-                Some(Err(_)) => left = left.min(3),
+                // If it went on with a get, the judge could not always tell whether the abandoned write takes effect.
+                Some(Err(_)) => break,
             }
             left -= 1;
             self.adversary.sleep_ms(self.dice.draw(0..=operations.max_pause_ms)).await;

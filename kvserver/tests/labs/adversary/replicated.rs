@@ -5,13 +5,16 @@ use crate::check::ok;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
-use adversary::{Adversary, Dice, Target};
-use kvclient::protocol::SERVICE;
+use adversary::{Adversary, Dice, MAX_LATE_MS, Target};
+use futures::future::{try_join, try_join3};
+use kvclient::protocol::{KvCall, SERVICE};
+use labrpc_sim::Link;
+use crate::client::Client;
 use kvserver::Limits;
-use labrpc::schema::{Action, Node};
-use monitors::kv::Conduct;
+use labrpc::schema::{Action, Node, Server};
+use monitors::kv::{self, Conduct};
 use scenario::{Run, ScenarioResult, list, unmet};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
@@ -28,13 +31,15 @@ struct Game {
     adversary: Adversary,
     clients: Clients,
     conduct: Rc<RefCell<Conduct>>,
-    log_bytes: Option<u64>,
+    limits: Limits,
+    /// Whether the network may repeat a request.
+    repeats: bool,
 }
 
 pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
     let dice = Dice::new(seed, name);
     let log_bytes = has_snapshots.then(|| dice.pick(&[300, 1_000]));
-    let limits = Limits { log_bytes, waiting: dice.pick(&[1, 2, 1_000, 1_000]), ..Limits::default() };
+    let limits = Limits { log_bytes, waiting: dice.pick(&[1, 2, 1_000, 1_000]), no_quorum: Duration::from_millis(if seed % 4 == 1 { 500 } else { 3_000 }), ..Limits::default() };
     let setup = Setup {
         limits,
         max_chunk: dice.pick(&[200, 65_536]),
@@ -57,15 +62,15 @@ pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
         let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
         let adversary = Adversary::new(
             &cluster.sim,
-            Target { groups: vec![cluster.all()], milestones, restart, repeats },
+            Target { groups: vec![cluster.all()], milestones, election: Some(Action::CoordElected), restart, repeats },
         );
-        let conduct = Rc::new(RefCell::new(Conduct::new(limits.waiting)));
+        let conduct = Rc::new(RefCell::new(Conduct::new(kv::Limits { waiting: limits.waiting, no_quorum: limits.no_quorum })));
         let monitor = conduct.clone();
         adversary.monitor(Box::new(move |record| monitor.borrow_mut().observe(record)));
-        let clients = Clients::new(&cluster.sim, &adversary, dice, &cluster.counts.unanswered, repeats);
+        let clients = Clients::new(&cluster.sim, &adversary, dice, &cluster.counts.unanswered, repeats, &cluster.clients);
         adversary
             .clone()
-            .supervise(Box::pin(Game { cluster, adversary, clients, conduct, log_bytes }.play()))
+            .supervise(Box::pin(Game { cluster, adversary, clients, conduct, limits, repeats }.play()))
             .await
     })
 }
@@ -76,12 +81,15 @@ impl Game {
         for _ in 0..std::env::var("ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(4) {
             let work = self.clients.start(&self.cluster.all(), true);
             self.adversary.attack();
-            self.adversary.sleep_ms(self.clients.dice.draw(3_000..=7_000)).await;
+            self.send_single_requests(self.clients.dice.draw(3_000..=7_000)).await;
             self.adversary.heal();
+            work.stop();
+            self.check_answers(&self.cluster.all()).await?;
             work.finish(SETTLE_MS).await?;
         }
         self.check_cost().await?;
-        if self.log_bytes.is_none() && self.cluster.sim.seed() % 3 == 0 {
+        self.check_rush().await?;
+        if self.limits.log_bytes.is_none() && self.cluster.sim.seed() % 3 == 0 {
             self.lose_quorum().await
         } else {
             self.lose_coordinator().await
@@ -92,8 +100,7 @@ impl Game {
     async fn check_cost(&self) -> ScenarioResult {
         const OPERATIONS: u64 = 12;
         let (cluster, all) = (&self.cluster, self.cluster.all());
-        // Replies that the network has delayed can still arrive.
-        self.adversary.wait_until(2_300, &|| false).await;
+        self.adversary.wait_ms(MAX_LATE_MS).await;
         cluster.await_coordinator(&all).await?;
         let mut client = self.clients.client(all.clone(), Duration::from_secs(60));
         ok("get a", client.get("a").await)?;
@@ -106,7 +113,7 @@ impl Game {
             ok("get a", client.get("a").await)?;
         }
         let ms = (cluster.sim.now() - began).as_millis() / u128::from(OPERATIONS);
-        self.adversary.wait_until(500, &|| false).await;
+        self.adversary.wait_ms(500).await;
         let calls = calls() - before;
         client.stop();
         if ms > MAX_OPERATION_MS || calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
@@ -121,7 +128,79 @@ impl Game {
                 cluster.witnesses(&all),
             ));
         }
-        let Some(limit) = self.log_bytes else { return Ok(()) };
+        Ok(())
+    }
+
+    /// Checks that reads and snapshots do not have to wait for a moment without writes.
+    async fn check_rush(&self) -> ScenarioResult {
+        const MAX_READ_MS: u128 = 1_000;
+        let (cluster, all) = (&self.cluster, self.cluster.all());
+        if self.limits.waiting < 100 {
+            return Ok(());
+        }
+        let coordinator = cluster.await_coordinator(&all).await?;
+        let mut readers = [(); 2].map(|()| self.clients.client(vec![coordinator], Duration::from_secs(60)));
+        cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+        let reads = Cell::new(0);
+        let writes = async {
+            let began = cluster.sim.now();
+            for count in 0.. {
+                let is_needed = reads.get() < 2 || (self.limits.log_bytes.is_some() && count < 60);
+                if !is_needed || (cluster.sim.now() - began).as_millis() > MAX_READ_MS {
+                    break;
+                }
+                self.send_once(coordinator, KvCall::Put { key: format!("k{}", count % 3), value: format!("{count:<60}") });
+                self.adversary.wait_ms(9).await;
+                self.check_logs()?;
+            }
+            if reads.get() == 2 {
+                return Ok(());
+            }
+            Err(unmet(
+                DESIGN,
+                format!("While writes kept arriving every 9 ms, {coordinator} did not answer two gets within {MAX_READ_MS} ms."),
+                "A get should need only one round of heartbeats, whatever other requests arrive.",
+                cluster.witnesses(&[coordinator]),
+            ))
+        };
+        let read = async |reader: &mut Client| {
+            self.adversary.wait_ms(30).await;
+            ok("get a", reader.get("a").await).map(|_| reads.set(reads.get() + 1))
+        };
+        let [first, second] = &mut readers;
+        try_join3(writes, read(first), read(second)).await?;
+        readers.into_iter().for_each(Client::stop);
+        self.adversary.heal();
+        self.adversary.await_tasks(SETTLE_MS).await
+    }
+
+    /// Sends a request from a client of its own that does not retry, and so believes the server's answer.
+    fn send_once(&self, to: Server, call: KvCall) {
+        let (client, request) = (self.cluster.raw_client(), format!("for `{call}`"));
+        let task = async move {
+            let request = client.invoke(call);
+            client.complete(&request, &client.send(&request, to, 5_000).await);
+            client.stop();
+            Ok(())
+        };
+        self.adversary.spawn(Node::Run, &request, Box::pin(task));
+    }
+
+    /// Sends a single write now and then.
+    async fn send_single_requests(&self, ms: u64) {
+        let dice = &self.clients.dice;
+        for _ in 0..ms / 250 {
+            if !self.repeats {
+                let value = format!("{:.3} ", self.cluster.sim.now().as_secs_f64());
+                self.send_once(dice.pick(&self.cluster.all()), KvCall::Put { key: value.clone(), value });
+            }
+            self.adversary.sleep_ms(250).await;
+        }
+    }
+
+    fn check_logs(&self) -> ScenarioResult {
+        let (cluster, all) = (&self.cluster, self.cluster.all());
+        let Some(limit) = self.limits.log_bytes else { return Ok(()) };
         for (id, server) in all.iter().filter_map(|id| Some((*id, cluster.server(*id)?))) {
             let (bytes, allowed) =
                 (server.raft().live_bytes(), 8 * limit + 2 * server.raft().snapshot_bytes());
@@ -142,6 +221,23 @@ impl Game {
         Ok(())
     }
 
+    /// Checks that the requests that wait at these servers are answered soon after they agree on a coordinator.
+    async fn check_answers(&self, servers: &[Server]) -> ScenarioResult {
+        let coordinator = self.cluster.await_coordinator(servers).await?;
+        let (agreed_ns, term) = (self.cluster.sim.now().as_nanos() as u64, || self.cluster.server(coordinator).map(|server| server.raft().get_state()));
+        let before = term();
+        let oldest = || servers.iter().find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, agreed_ns)?)));
+        self.adversary.wait_until(2 * MAX_LATE_MS + 300, &|| oldest().is_none()).await;
+        let Some((server, (op, witness))) = oldest().filter(|_| term() == before) else { return Ok(()) };
+        Err(unmet(
+            DESIGN,
+            format!("{server} has known for over a second that {coordinator} is the coordinator, but has not answered {op}."),
+            "When the coordinator changes, it should stop waiting for the old one, even if that is itself, and send the request \
+             to the new one.",
+            vec![witness],
+        ))
+    }
+
     /// The coordinator fails for good. Its successor must take over the requests that wait at the other servers.
     async fn lose_coordinator(&self) -> ScenarioResult {
         let (cluster, all) = (&self.cluster, self.cluster.all());
@@ -149,24 +245,7 @@ impl Game {
         let (work, others) = (self.clients.start(&all, false), cluster.others(&[old]));
         self.adversary.sleep_ms(100).await;
         self.adversary.disable(&[old]);
-        let new = cluster.await_coordinator(&others).await?;
-        let elected_ns = cluster.sim.now().as_nanos() as u64;
-        let oldest = || {
-            others
-                .iter()
-                .find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, elected_ns)?)))
-        };
-        self.adversary.wait_until(1_200, &|| oldest().is_none()).await;
-        if let Some((server, (op, witness))) = oldest() {
-            return Err(unmet(
-                DESIGN,
-                format!(
-                    "{server} has known for over a second that {new} has replaced {old}, but has not answered {op}."
-                ),
-                "When the coordinator changes, it should stop waiting for the old one, and send the request to the new one.",
-                vec![witness],
-            ));
-        }
+        self.check_answers(&others).await?;
         self.adversary.heal();
         work.finish(SETTLE_MS).await
     }
@@ -177,7 +256,7 @@ impl Game {
         let mut client = self.clients.client(all.clone(), Duration::from_secs(120));
         ok("get a", client.get("a").await)?;
         self.adversary.isolate(&all);
-        self.adversary.wait_until(2_000, &|| false).await;
+        self.adversary.wait_ms(2_000).await;
         let (node, returned) = (client.host.recorder().node(), cluster.counts.available.borrow().len());
         let outage = async {
             self.adversary.check_steady_state(48_000, "no server had a quorum").await?;
@@ -200,7 +279,7 @@ impl Game {
             ))
         };
         let (result, ()) =
-            futures::future::try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
+            try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
         ok("put a outage", result)?;
         let avoided = || {
             self.conduct

@@ -64,7 +64,7 @@ pub(crate) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
         let (restarting, groups) =
             (world.clone(), world.groups().into_iter().map(|group| world.servers(group)).collect());
         let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
-        let adversary = Adversary::new(&world.sim, Target { groups, milestones, restart, repeats: true });
+        let adversary = Adversary::new(&world.sim, Target { groups, milestones, election: None, restart, repeats: true });
         adversary.monitor(Box::new(check_stored));
         let game = Game {
             world,

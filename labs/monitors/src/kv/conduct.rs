@@ -3,12 +3,11 @@
 use labrpc::schema::{Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp};
 use raftlab_types::sorted::SortedMap;
 use scenario::{ScenarioResult, unmet};
+use std::time::Duration;
 use tracecheck_judge::Witness;
 
 const DESIGN: &str = "the course's design";
 const SECOND: u64 = 1_000_000_000;
-/// A second more than `limits.no_quorum`.
-const MAX_WAIT: u64 = 4 * SECOND;
 
 /// A request that a server has not answered yet.
 #[derive(Clone, Copy)]
@@ -34,18 +33,27 @@ struct Queue {
     resumed_ns: u64,
 }
 
+/// The limits of the servers.
+#[derive(Clone, Copy, Default)]
+pub struct Limits {
+    pub waiting: usize,
+    pub no_quorum: Duration,
+}
+
 #[derive(Default)]
 pub struct Conduct {
-    /// `limits.waiting`.
-    limit: usize,
+    limits: Limits,
+    /// For each write that has been executed or reported as failed, the record that shows it first.
+    executed: SortedMap<Op, Stamp>,
+    failed: SortedMap<Op, Stamp>,
     queues: SortedMap<Server, Queue>,
     /// The record in which a running client has marked a server as unavailable.
     pub unavailable: SortedMap<(Node, Server), Stamp>,
 }
 
 impl Conduct {
-    pub fn new(limit: usize) -> Conduct {
-        Conduct { limit, ..Conduct::default() }
+    pub fn new(limits: Limits) -> Conduct {
+        Conduct { limits, ..Conduct::default() }
     }
 
     pub fn observe(&mut self, record: &Record) -> ScenarioResult {
@@ -55,6 +63,14 @@ impl Conduct {
             Event::Resume { server_id } => self.queues.get_or_default(server_id).resumed_ns = record.t_ns,
             Event::Unavailable { server_id } => drop(self.unavailable.insert((node, server_id), record.at)),
             Event::Available { server_id } => drop(self.unavailable.remove(&(node, server_id))),
+            Event::Executed { op, ref call, .. } if !call.is_get() => {
+                self.executed.get_or_insert_with(op, || record.at);
+                self.check_failure(op)?;
+            }
+            Event::Return { op, outcome: KvOutcome::Failed {} } => {
+                self.failed.insert(op, record.at);
+                self.check_failure(op)?;
+            }
             Event::KvslibStop { .. } => {
                 let own: Vec<_> = self
                     .unavailable
@@ -70,7 +86,20 @@ impl Conduct {
         }
         record
             .server()
-            .map_or(Ok(()), |server| self.queues.get_or_default(server).observe(server, record, self.limit))
+            .map_or(Ok(()), |server| self.queues.get_or_default(server).observe(server, record, self.limits))
+    }
+
+    /// Rule K6 finds the same, but only if a later get happens to see the write.
+    fn check_failure(&self, op: Op) -> ScenarioResult {
+        let Some((failed, executed)) = self.failed.get(&op).zip(self.executed.get(&op)) else { return Ok(()) };
+        let witness = |at: &Stamp, note: &str| Witness { at: *at, note: note.to_owned() };
+        Err(unmet(
+            DESIGN,
+            format!("The client of {op} was told that it has no effect, but {} executed it.", executed.node),
+            "If any attempt has been proposed, or has been sent without a refusal coming back, the outcome is unknown: `taken` \
+             should be true, at the servers and at the client.",
+            vec![witness(failed, "reported as failed"), witness(executed, "executed")],
+        ))
     }
 
     /// Returns the oldest client request that has been waiting at a server since before `ns`.
@@ -85,8 +114,8 @@ impl Queue {
         self.waiting.iter().filter(|waiting| !waiting.is_forwarded)
     }
 
-    fn observe(&mut self, server: Server, record: &Record, limit: usize) -> ScenarioResult {
-        let now = record.t_ns;
+    fn observe(&mut self, server: Server, record: &Record, limits: Limits) -> ScenarioResult {
+        let (now, limit, max_wait) = (record.t_ns, limits.waiting, limits.no_quorum.as_nanos() as u64 + SECOND);
         if record.state.is_some_and(|state| state.leader_id.is_some()) {
             self.coordinator_ns = Some(now);
         }
@@ -94,12 +123,12 @@ impl Queue {
             Err(unmet(DESIGN, sentence, expected, vec![waiting.witness()]))
         };
         if let Some(oldest) =
-            self.of_clients().next().filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > MAX_WAIT)
+            self.of_clients().next().filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > max_wait)
         {
-            let sentence = format!("{server} has kept {} waiting for more than 4 s.", oldest.op);
+            let sentence = format!("{server} has kept {} waiting for more than {} ms.", oldest.op, max_wait / 1_000_000);
             return fail(
                 sentence,
-                "It should refuse a request when `limits.no_quorum` has passed, which is 3 s.",
+                &format!("It should refuse a request when `limits.no_quorum` has passed, which is {:?}.", limits.no_quorum),
                 oldest,
             );
         }

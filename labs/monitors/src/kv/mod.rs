@@ -4,7 +4,7 @@ mod conduct;
 mod snapshot_history;
 mod unanswered;
 
-pub use conduct::Conduct;
+pub use conduct::{Conduct, Limits};
 pub use snapshot_history::SnapshotHistory;
 pub use unanswered::Unanswered;
 

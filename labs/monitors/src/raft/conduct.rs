@@ -1,7 +1,7 @@
 //! Checks, in any run, the duties of a server that are not needed for safety, and so are not rules of the judge. A server
 //! that neglects them makes the cluster slow or unavailable, but only with the wrong timing.
 
-use labrpc::schema::{Event, Kind, Record, Role, Says, Server, Stamp, State};
+use labrpc::schema::{Event, Index, Kind, Record, Role, Says, Server, Stamp, State};
 use raftlab_types::sorted::SortedMap;
 use scenario::{ScenarioResult, unmet};
 use tracecheck_judge::Witness;
@@ -13,6 +13,11 @@ const MIN_TIMEOUT_MS: u64 = 300;
 const MAX_SILENCE_MS: u64 = 2_000;
 /// So many equal election timeouts in a row are no coincidence.
 const MAX_EQUAL_TIMEOUTS: u32 = 8;
+
+/// Ten requests to each of four servers.
+const MAX_VOTE_REQUESTS: u64 = 40;
+/// Enough for a binary search in any log of these tests.
+const MAX_STEPS_BACK: u32 = 14;
 
 /// A record, and its time in virtual nanoseconds.
 #[derive(Clone, Copy)]
@@ -32,7 +37,7 @@ impl Moment {
 }
 
 /// What is known about a server since it last started or resumed.
-struct Timers {
+struct Duties {
     state: State,
     /// The last event that had to restart the election timer.
     required_reset: Option<(Moment, &'static str)>,
@@ -40,13 +45,17 @@ struct Timers {
     allowed_reset: Moment,
     /// When each server last replied to this one while it was the leader.
     replies: SortedMap<Server, Moment>,
+    /// The last `prevLogIndex` that it sent each follower in this role, and how often in a row that has decreased.
+    probes: SortedMap<Server, (Index, u32)>,
+    /// The number of vote and pre-vote requests since its last election timeout.
+    vote_requests: u64,
 }
 
 #[derive(Default)]
 pub struct Conduct {
     /// The number of voters; `None` if it can change.
     voters: Option<usize>,
-    servers: SortedMap<Server, Timers>,
+    servers: SortedMap<Server, Duties>,
     /// The last election timeout in nanoseconds, and how often in a row it has occurred.
     timeout: (u64, u32),
 }
@@ -63,27 +72,50 @@ impl Conduct {
         let (Some(server), Some(state)) = (record.server(), record.state) else { return Ok(()) };
         let now = Moment { at: record.at, t_ns: record.t_ns };
         let start =
-            || Timers { state, required_reset: None, allowed_reset: now, replies: SortedMap::default() };
-        let timers = self.servers.get_or_insert_with(server, start);
+            || Duties { state, required_reset: None, allowed_reset: now, replies: SortedMap::default(), probes: SortedMap::default(), vote_requests: 0 };
+        let duties = self.servers.get_or_insert_with(server, start);
         // A message that had to wait for the disk is recorded with an older state.
-        if matches!(record.event, Event::Send { .. }) {
-            return Ok(());
+        if let Event::Send { kind, .. } = record.event {
+            duties.vote_requests += u64::from(matches!(kind, Kind::PreVoteRequest | Kind::VoteRequest));
+            if duties.vote_requests <= MAX_VOTE_REQUESTS {
+                return Ok(());
+            }
+            return Err(unmet(
+                "§5.2",
+                format!("{server} has sent {} vote and pre-vote requests for a single election.", duties.vote_requests),
+                "It should ask each server once, and try again when its election timer fires.",
+                vec![now.witness("the last of them")],
+            ));
         }
-        let before = std::mem::replace(&mut timers.state, state);
+        let before = std::mem::replace(&mut duties.state, state);
         if let Some(voters) = self.voters {
-            timers.check_silence(server, before.role, now, voters)?;
+            duties.check_silence(server, before.role, now, voters)?;
         }
         if (before.term, before.role) != (state.term, state.role) {
-            timers.allowed_reset = now;
+            (duties.allowed_reset, duties.probes) = (now, SortedMap::default());
         }
         match record.event {
+            Event::CoordFail { .. } | Event::Proposal { .. } => duties.vote_requests = 0,
+            Event::AppendEntry { to, prev_index: index @ 1.., .. } => {
+                let (last, steps) = duties.probes.get_or_insert_with(to, || (index, 0));
+                *steps = if index > *last { 0 } else { *steps + u32::from(index < *last) };
+                *last = index;
+                if *steps > MAX_STEPS_BACK {
+                    return Err(unmet(
+                        "§5.3",
+                        format!("{server} has gone back {steps} times in a row to find where the log of {to} matches its own."),
+                        "It should use the hint in a rejection to skip a whole term, or all that the follower lacks.",
+                        vec![now.witness("the latest attempt")],
+                    ));
+                }
+            }
             Event::Recv { kind, from, term, says, .. } => {
                 let fail = |source, sentence: String, expected: &str| {
                     Err(unmet(source, sentence, expected, vec![now.witness("the message")]))
                 };
                 match kind {
                     Kind::AppendRequest | Kind::InstallRequest if term >= before.term => {
-                        (timers.required_reset, timers.allowed_reset) =
+                        (duties.required_reset, duties.allowed_reset) =
                             (Some((now, "it heard from its leader")), now);
                         if state.role != Role::Follower || state.leader_id != Some(from) {
                             let sentence = format!(
@@ -109,24 +141,24 @@ impl Conduct {
                             "It should answer a pre-vote request without changing its state.",
                         );
                     }
-                    Kind::AppendReply | Kind::InstallReply => drop(timers.replies.insert(from, now)),
+                    Kind::AppendReply | Kind::InstallReply => drop(duties.replies.insert(from, now)),
                     Kind::VoteRequest
                         if state.voted_for == Some(from)
                             && (before.term, before.voted_for) != (state.term, state.voted_for) =>
                     {
-                        timers.required_reset = Some((now, "it granted its vote"));
+                        duties.required_reset = Some((now, "it granted its vote"));
                     }
                     _ => {}
                 }
                 if kind == Kind::VoteRequest && state.voted_for == Some(from) || says == Some(Says::Successor)
                 {
-                    timers.allowed_reset = now;
+                    duties.allowed_reset = now;
                 }
             }
             Event::PreVoteRequest { .. } => {
-                let timeout = now.t_ns - timers.allowed_reset.t_ns;
-                timers.allowed_reset = now;
-                if let Some((reset, what)) = timers.required_reset.take() {
+                let timeout = now.t_ns - duties.allowed_reset.t_ns;
+                duties.allowed_reset = now;
+                if let Some((reset, what)) = duties.required_reset.take() {
                     let ms = now.ms_since(reset);
                     if ms < MIN_TIMEOUT_MS {
                         return Err(unmet(
@@ -167,7 +199,7 @@ impl Conduct {
     }
 }
 
-impl Timers {
+impl Duties {
     /// Checks that a server has not waited too long for a quorum or a leader. `role` is its role while it waited.
     fn check_silence(&self, server: Server, role: Role, now: Moment, voters: usize) -> ScenarioResult {
         if now.ms_since(self.allowed_reset) <= MAX_SILENCE_MS {

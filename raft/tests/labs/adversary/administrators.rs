@@ -52,9 +52,9 @@ impl Administrators {
         members
     }
 
-    /// Sends a server a random request.
-    pub(super) fn ask(&self, server: Server) {
-        if self.dice.percent(70) {
+    /// Sends a server a random request. So many of 100 are for a transfer.
+    pub(super) fn ask(&self, server: Server, transfers: u64) {
+        if !self.dice.percent(transfers) {
             self.change(server, self.draw_membership());
         } else {
             self.transfer(server, self.dice.percent(70).then(|| self.dice.pick(&self.cluster.all())));
@@ -198,7 +198,7 @@ impl Administrators {
         Ok(())
     }
 
-    /// Checks that requests succeed when there are no faults.
+    /// Checks that requests succeed when there are no faults, and fail if they need a server that is down.
     pub(super) async fn check_service(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         for _ in 0..2 {
@@ -206,26 +206,57 @@ impl Administrators {
             self.prepare(&members);
             cluster.change(&cluster.all(), members.clone()).await?;
             cluster.await_members(&Vec::from_iter(members.all()), members.clone()).await?;
-            self.settle().await?;
-            let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
-            let to = self.dice.pick(&self.members());
-            let result = cluster.transfer_at(leader, to).await?;
-            let (successor, _) = cluster.await_leader(&self.members(), 5_000).await?;
-            let is_voter = members.voters().contains(&to);
-            if (is_voter && result.is_ok() && successor != to)
-                || (!is_voter && result != Err(ChangeError::NoVote))
-            {
-                let role = if is_voter { "voter" } else { "learner" };
-                return Err(unmet(
-                    "thesis §3.10",
-                    format!(
-                        "Without faults, {leader} was asked to transfer leadership to {to}, a {role}. It answered `{result:?}`, and {successor} is the leader."
-                    ),
-                    "It should transfer leadership to the requested voter, and answer `NoVote` for a learner.",
-                    cluster.last_records(&[leader, to]),
-                ));
-            }
+            self.check_transfer(&members, Some(self.dice.pick(&self.members()))).await?;
+            self.check_transfer(&members, None).await?;
         }
-        Ok(())
+        let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
+        let (mut voters, victim) = (self.configurations.borrow().latest().voters.clone(), self.dice.pick(&cluster.others(&[leader])));
+        // Any answer will do. Without one, the administrator would wait forever, and so would all others.
+        if voters.contains(&victim) {
+            self.adversary.disable(&[victim]);
+            cluster.transfer_at(leader, victim).await.map(drop)?;
+        } else {
+            voters.push(victim);
+            let members = Membership::of(voters);
+            self.prepare(&members);
+            self.adversary.disable(&[victim]);
+            cluster.change_at(leader, members).await.map(drop)?;
+        }
+        self.adversary.heal();
+        self.settle().await?;
+        cluster.agree(b"last", &self.members()).await
+    }
+
+    /// Checks a transfer right after some commands, which the successor has to get first.
+    async fn check_transfer(&self, members: &Membership, to: Option<Server>) -> ScenarioResult {
+        let cluster = &self.cluster;
+        self.settle().await?;
+        cluster.agree(format!("at {}", cluster.seconds()).as_bytes(), &self.members()).await?;
+        let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
+        cluster.propose_all(leader, "before the transfer ", 5).await;
+        let result = match to {
+            Some(to) => cluster.transfer_at(leader, to).await?,
+            None => cluster.transfer_to_any(leader).await?,
+        };
+        let (successor, _) = cluster.await_leader(&self.members(), 5_000).await?;
+        let is_right = match to {
+            Some(to) if !members.voters().contains(&to) => result == Err(ChangeError::NoVote),
+            Some(to) => to == leader || (result.is_ok() && successor == to),
+            None => members.voters().len() == 1 || (result.is_ok() && successor != leader),
+        };
+        if is_right {
+            return Ok(());
+        }
+        let to = to.map_or("any other voter".to_owned(), |to| to.to_string());
+        Err(unmet(
+            "thesis §3.10",
+            format!(
+                "Without faults, {leader} was asked to transfer leadership to {to}. It answered `{result:?}`, and {successor} is \
+                 the leader; the voters are {}.",
+                list(&Vec::from_iter(members.voters().iter().copied()))
+            ),
+            "It should bring a voter up to date and then let it take over, and answer `NoVote` for any other server.",
+            cluster.last_records(&[leader]),
+        ))
     }
 }

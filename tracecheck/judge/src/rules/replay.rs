@@ -1,7 +1,7 @@
 //! Replays the operations in the log to determine the correct results.
 //!
 //! The operations come from the servers' `Executed` records. They are replayed in index order, without gaps, and each
-//! takes effect at most once. The results in these records are not used.
+//! takes effect at most once. The values in their results are not used.
 
 mod repeated_writes;
 
@@ -51,6 +51,8 @@ struct Session {
     op_id: u64,
     answer: KvOutcome,
     index: Index,
+    /// The number of its last write that took effect, or 0.
+    last_write: u64,
 }
 
 /// The replayed service.
@@ -159,8 +161,13 @@ impl Replay {
     }
 
     /// Replays the next entry. `index` must follow the last replayed index.
-    pub(super) fn replay_entry(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, at: Stamp) {
-        let (answer, first) = match self.sessions.get(&op.client_id) {
+    ///
+    /// A write that its client has given up on can arrive after that client's later gets. A service may execute it or not,
+    /// depending on whether it remembers gets, so `has_result` decides.
+    pub(super) fn replay_entry(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, has_result: bool, at: Stamp) {
+        let last_write = self.sessions.get(&op.client_id).map_or(0, |session| session.last_write);
+        let is_new_write = !call.is_get() && op.op_id > last_write;
+        let (answer, first) = match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result)) {
             Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
             Some(session) if session.op_id == op.op_id && call.is_get() => (
                 ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),
@@ -172,7 +179,8 @@ impl Replay {
             _ => {
                 let answer = perform(&mut self.keys, call);
                 self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
-                let session = Session { op_id: op.op_id, answer: answer.clone(), index };
+                let last_write = if call.is_get() { last_write } else { op.op_id };
+                let session = Session { op_id: op.op_id, answer: answer.clone(), index, last_write };
                 self.sessions.insert(op.client_id, session);
                 (ExpectedOutcome::Exactly(answer), index)
             }

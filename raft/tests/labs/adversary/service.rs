@@ -1,0 +1,175 @@
+//! What a cluster must deliver without faults, and with faults that it can tolerate.
+
+use super::{Game, Part};
+use crate::log::AGREE_TIMEOUT_MS;
+use adversary::MAX_LATE_MS;
+use labrpc::schema::Node;
+use labrpc_sim::Link;
+use raft::core::{Index, Server, Term};
+use scenario::{Expectation, ScenarioResult, list, unmet};
+
+const MAX_ELECTION_MS: u64 = 5_000;
+/// A heartbeat to each server every 50 ms makes 20.
+const MAX_IDLE_REQUESTS_PER_S: u64 = 60;
+const MAX_COMMAND_MS: u64 = 40;
+/// The reference needs two requests per command and follower.
+const MAX_REQUESTS_PER_COMMAND: u64 = 10;
+
+impl Game {
+    /// Waits until every request is answered and the members agree, without any new command.
+    pub(super) async fn recover(&self) -> ScenarioResult {
+        self.adversary.await_tasks(60_000).await?;
+        if let Some(administrators) = &self.administrators {
+            administrators.settle().await?;
+        }
+        self.cluster.await_leader(&self.members(), MAX_ELECTION_MS).await?;
+        self.cluster.await_convergence(&self.members(), AGREE_TIMEOUT_MS).await
+    }
+
+    /// Waits until the last faults can have no further effect. Returns the leader.
+    async fn rest(&self) -> Result<(Server, Term), Expectation> {
+        for _ in 0..3 {
+            let agreed = self.cluster.await_leader(&self.members(), MAX_ELECTION_MS).await?;
+            self.adversary.wait_ms(MAX_LATE_MS + 50).await;
+            self.recover().await?;
+            if self.cluster.agreed_leader(&self.members()) == Some(agreed) {
+                break;
+            }
+        }
+        self.cluster.await_leader(&self.members(), MAX_ELECTION_MS).await
+    }
+
+    pub(super) async fn check_service(&self) -> ScenarioResult {
+        let agreed = self.rest().await?;
+        self.check_idle(agreed.0).await?;
+        if let Some(administrators) = &self.administrators {
+            return administrators.check_service().await;
+        }
+        if self.part >= Part::Replication {
+            self.check_cost(agreed.0).await?;
+            self.check_rush(agreed.0).await?;
+        }
+        if self.members().len() > 2 {
+            self.harass_follower(agreed).await?;
+            self.lose_minority().await?;
+        }
+        self.recover().await
+    }
+
+    fn requests(&self, leader: Server) -> u64 {
+        self.adversary.requests(&|node| node == Node::Server(leader))
+    }
+
+    async fn check_idle(&self, leader: Server) -> ScenarioResult {
+        let (before, installs, followers) = (self.requests(leader), self.cluster.installs(), self.members().len() as u64 - 1);
+        self.adversary.wait_ms(250).await;
+        let (rate, installs) = (4 * (self.requests(leader) - before), self.cluster.installs() - installs);
+        let what = match installs {
+            0..=2 if rate <= MAX_IDLE_REQUESTS_PER_S * followers => return Ok(()),
+            0..=2 => format!("{rate} requests per second"),
+            _ => "its snapshot".to_owned(),
+        };
+        Err(unmet(
+            "§5.2",
+            format!("With nothing to do, {leader} sends {what} to its {followers} followers."),
+            "It should send each of them a heartbeat every 50 ms, and little else.",
+            self.cluster.last_records(&[leader]),
+        ))
+    }
+
+    /// Checks the time and the requests that a command takes.
+    async fn check_cost(&self, leader: Server) -> ScenarioResult {
+        const COMMANDS: u64 = 10;
+        let (cluster, members) = (&self.cluster, self.members());
+        let (began, before) = (cluster.sim.now(), self.requests(leader));
+        for _ in 0..COMMANDS {
+            cluster.agree(&self.next_command(), &members).await?;
+        }
+        let ms = (cluster.sim.now() - began).as_millis() as u64 / COMMANDS;
+        let each = (self.requests(leader) - before) / COMMANDS;
+        if ms <= MAX_COMMAND_MS && each <= MAX_REQUESTS_PER_COMMAND * (members.len() as u64 - 1) {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.3",
+            format!("Without faults, a command takes {ms} ms and {each} requests to reach {}.", list(&members)),
+            format!(
+                "It should take at most {MAX_COMMAND_MS} ms and {MAX_REQUESTS_PER_COMMAND} requests per follower. Entries \
+                 and a new commit index should be sent at once, and only once."
+            ),
+            cluster.last_records(&[leader]),
+        ))
+    }
+
+    /// Checks that commands are committed while others keep arriving.
+    async fn check_rush(&self, leader: Server) -> ScenarioResult {
+        let (cluster, before) = (&self.cluster, self.commit_index(leader));
+        cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+        for _ in 0..60 {
+            if self.commit_index(leader) > before {
+                self.adversary.heal();
+                return self.recover().await;
+            }
+            cluster.propose(leader, &self.next_command()).await;
+            self.adversary.wait_ms(7).await;
+        }
+        Err(unmet(
+            "§5.3",
+            format!("For 420 ms, {leader} received a command every 7 ms, and committed none of them."),
+            "It should commit what a quorum has, even if its log has grown since.",
+            cluster.last_records(&[leader]),
+        ))
+    }
+
+    fn commit_index(&self, server: Server) -> Index {
+        self.cluster.state(server).map_or(0, |state| state.commit_index)
+    }
+
+    /// Whatever happens to one follower, the others must keep their leader, and the follower must catch up.
+    async fn harass_follower(&self, (leader, term): (Server, Term)) -> ScenarioResult {
+        let (cluster, victim) = (&self.cluster, self.dice.pick(&self.cluster.others(&[leader])));
+        let (others, shared) = (cluster.others(&[victim]), self.commit_index(victim));
+        cluster.forget_sent_entries();
+        self.adversary.attack_only(victim);
+        for _ in 0..8 {
+            if let Some(raft) = cluster.raft(leader).filter(|_| self.part >= Part::Replication) {
+                (0..self.dice.draw(1..=3)).for_each(|_| self.propose(leader, raft.clone()));
+            }
+            cluster.hold_leader(&others, (leader, term), 300).await?;
+        }
+        self.adversary.heal();
+        self.recover().await?;
+        cluster.hold_leader(&others, (leader, term), 100).await?;
+        self.check_not_resent(leader, term, victim, shared)
+    }
+
+    /// Checks that a leader has not started over with a follower that had the first `shared` entries.
+    fn check_not_resent(&self, leader: Server, term: Term, follower: Server, shared: Index) -> ScenarioResult {
+        let Some(first) = self.cluster.first_entry_sent(follower, term).filter(|first| *first == 1 && shared > 30) else {
+            return Ok(());
+        };
+        Err(unmet(
+            "§5.3",
+            format!("{leader} sent {follower} its log from index {first} on, although {follower} had committed {shared} entries."),
+            "It should send only what the follower may lack: a new leader begins at the end of its log, and after a lost \
+             message it continues at matchIndex.",
+            self.cluster.last_records(&[leader]),
+        ))
+    }
+
+    /// The leader fails, with as many others as the cluster can spare. The rest must carry on.
+    async fn lose_minority(&self) -> ScenarioResult {
+        let (cluster, (old, _)) = (&self.cluster, self.rest().await?);
+        let count = (cluster.all().len() as u64 - 3) / 2;
+        let victims = [vec![old], self.dice.sample(&cluster.others(&[old]), count..=count)].concat();
+        let (others, shared) = (cluster.others(&victims), self.commit_index(old));
+        self.adversary.disable(&victims);
+        let (leader, term) = cluster.await_leader(&others, 2 * MAX_ELECTION_MS).await?;
+        if self.part >= Part::Replication {
+            cluster.agree(&self.next_command(), &others).await?;
+        }
+        others.into_iter().try_for_each(|follower| self.check_not_resent(leader, term, follower, shared))?;
+        self.adversary.heal();
+        Ok(())
+    }
+}
