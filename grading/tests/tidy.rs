@@ -193,11 +193,13 @@ fn crate_dependencies_follow_the_architecture() {
         ),
         ("raftlab-lesson", vec!["chaos", "raft", "raftlab-kvserver"]),
         ("raftlab-kv", vec!["kv-cluster", "kv-load", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
+        ("adversary", vec!["labrpc", "labrpc-sim", "raftlab-types", "scenario", "tracecheck-judge"]),
         ("monitors", vec!["labrpc", "raftlab-types", "scenario", "tracecheck-judge"]),
         ("raft-explore", vec!["labrpc", "raft", "raftlab-types", "scenario"]),
         (
             "raft-labs",
             vec![
+                "adversary",
                 "labrpc",
                 "labrpc-sim",
                 "monitors",
@@ -211,6 +213,7 @@ fn crate_dependencies_follow_the_architecture() {
         (
             "kvserver-labs",
             vec![
+                "adversary",
                 "kvclient",
                 "kvserver",
                 "labrpc",

@@ -43,12 +43,12 @@ pub enum Command {
     Replay(ReplayArguments),
     /// Run tests over many seeds, group the failures by cause, and shrink one run from each group.
     #[command(after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \
-            continue.\n\nExamples:\n  cargo labs stress lab2a_13_many_cuts --seeds 1000\n  cargo labs \
+            continue.\n\nExamples:\n  cargo labs stress lab2a_13_many_disconnections --seeds 1000\n  cargo labs \
             stress lab2c\n\nExit code: 0 if all runs passed, 1 if some did not, 2 if the command could not \
             run.")]
     Stress(StressArguments),
     /// Find the smallest run that still fails for the same reason, with fewer faults, lost messages and clients.
-    #[command(after_help = "Example:\n  cargo labs shrink lab2a_13_many_cuts 7")]
+    #[command(after_help = "Example:\n  cargo labs shrink lab2a_13_many_disconnections 7")]
     Shrink(ShrinkArguments),
     /// Run all tests over thousands of seeds, to prove that correct code never fails.
     #[command(after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \

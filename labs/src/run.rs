@@ -170,7 +170,9 @@ pub(crate) struct Selection<'a> {
 pub(crate) fn select<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Selection<'a>>, CliError> {
     let names: Vec<String> =
         suites.iter().flat_map(|suite| &suite.scenarios).map(|one| one.name.clone()).collect();
-    if let Some(unknown) = labs.iter().find(|lab| !names.iter().any(|name| name.starts_with(lab.as_str()))) {
+    if let Some(unknown) =
+        labs.iter().find(|lab| !names.iter().any(|name| name.starts_with(scenario::current_name(lab))))
+    {
         return Err(CliError::usage(suggest::unknown_prefix(unknown, &names)));
     }
     let is_wanted = |one: &&Listed| matches_any_prefix(&one.name, labs);
@@ -183,11 +185,13 @@ pub(crate) fn select<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Sel
 
 /// An empty list matches every name.
 fn matches_any_prefix(name: &str, beginnings: &[String]) -> bool {
-    beginnings.is_empty() || beginnings.iter().any(|beginning| name.starts_with(beginning.as_str()))
+    beginnings.is_empty()
+        || beginnings.iter().any(|beginning| name.starts_with(scenario::current_name(beginning)))
 }
 
 /// Finds the scenario named `asked`, or the only one whose name starts with it. Returns it with its suite.
 pub(crate) fn find_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a Suite, &'a str), CliError> {
+    let asked = scenario::current_name(asked);
     let all =
         || suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, one.name.as_str())));
     if let Some(whole) = all().find(|(_, name)| *name == asked) {

@@ -8,6 +8,8 @@ use std::path::{Component, Path};
 
 /// The path of the list, relative to the workspace root.
 pub const PATH: &str = "labs/student-files.toml";
+/// The file in which a starter lists the parts that come with their solution, one per line.
+pub const PROVIDED: &str = "labs/solved-parts.txt";
 /// The directory of the Raft core. In the open style, students own only [`OWN_CORE`] there.
 pub const CORE_DIR: &str = "raft/src/core/";
 /// The file that holds a student-designed core. Submitting it selects the open style.

@@ -2,12 +2,14 @@
 
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod intake;
+mod released;
 mod repository;
 #[cfg(target_os = "linux")]
 mod sandbox;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
+        released::a_released_class_keeps_its_tests_and_points,
         repository::the_last_commit_counts,
         repository::earlier_commits_are_read_from_folders_and_archives,
         repository::reads_bare_repositories,

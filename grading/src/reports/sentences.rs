@@ -45,7 +45,9 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
 pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
     let (mut count, mut unmet) = (0, Vec::new());
     let scenarios = |path: &str| {
-        (path.contains("/tests/labs/") || path.starts_with("labs/monitors/")) && path.ends_with(".rs")
+        (path.contains("/tests/labs/")
+            || ["labs/monitors/", "labs/adversary/"].iter().any(|kit| path.starts_with(kit)))
+            && path.ends_with(".rs")
     };
     for (path, source) in files.iter().filter(|(path, _)| scenarios(path) && !KIT_ONLY.contains(&&***path)) {
         let source: TokenStream = String::from_utf8_lossy(source)

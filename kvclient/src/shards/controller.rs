@@ -56,7 +56,7 @@ impl Controller {
     }
 
     /// Completes the change from `old` to `new`, which has been stored as the next configuration.
-    // region lab6b: move all shards whose owner changes, concurrently, and then store `new` as the current configuration (rules G4, G6)
+    // region lab6b: bring every shard to its new owner and make `new` the current configuration; a group that is down may delay only its own shards (rules G4, G6)
     async fn complete_change(&mut self, old: &ShardConfig, new: &ShardConfig) {
         let moving = (0..SHARDS).filter(|shard| old.owners[*shard] != new.owners[*shard]);
         join_all(moving.map(|shard| self.move_shard(shard, old, new))).await;
@@ -65,7 +65,7 @@ impl Controller {
     }
 
     /// Moves a shard from its owner in `old` to its owner in `new`.
-    // region lab6b: freeze the shard, install it at its new owner, and delete the old copy; repeat each command until its group replies (rules G1, G2, G3)
+    // region lab6b: return when `new`'s owner serves the shard and the old one no longer holds it, although messages can be lost (rules G1, G2, G3)
     async fn move_shard(&self, shard: Shard, old: &ShardConfig, new: &ShardConfig) {
         let deliver = async |group, step| {
             let command = Command { shard, config: new.number, step };
@@ -88,7 +88,7 @@ impl Controller {
     // ---- Lab 6C --------------------------------------------------------------------------------------
 
     /// Completes any change that another controller has begun. Returns the current configuration.
-    // region lab6c: while the stored layout has a next configuration, complete that change; then return the current configuration (rule G4)
+    // region lab6c: return the current configuration at a moment when no change is in progress, even if the controller that began one has crashed (rule G4)
     pub async fn take_over(&mut self) -> ShardConfig {
         loop {
             let Layout { current, next } = self.store.load().await;
@@ -98,7 +98,7 @@ impl Controller {
     }
 
     /// Carries out a change, whatever other controllers do. Returns once it is complete.
-    // region lab6c: complete any change in progress, then store your own as the next configuration unless the layout has changed in the meantime, in which case start over; complete it (rule G4)
+    // region lab6c: return when a completed configuration contains the change, without undoing or abandoning the changes of other controllers (rule G4)
     pub async fn reconfigure(&mut self, change: &Change) {
         loop {
             let old = self.take_over().await;

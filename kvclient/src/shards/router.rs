@@ -32,7 +32,7 @@ impl Router {
     }
 
     /// Sends the request until a group has executed it or `patience.operation` has passed.
-    // region lab6a: ask the shard's owner in the current configuration and, if it differs, in the next one; if neither executes the request, pause, read the layout again and retry; on timeout, the outcome is unknown (rules K6, K7)
+    // region lab6a: return the outcome from the group that serves the key, wherever its shard is or moves; pause between attempts, and on timeout return only an error that is certain (rules K6, K7)
     pub(super) async fn route(&mut self, request: &Request) -> Result<KvOutcome, KvError> {
         let within = self.patience.operation;
         let end = self.host.now() + within;

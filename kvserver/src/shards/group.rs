@@ -1,8 +1,6 @@
 //! Labs 6A and 6B: a group's replicated state, which consists of the shards that it holds.
 //!
-//! Invariants
-//! - The state depends only on the log, like that of the lab 1 machine.
-//! - A shard's configuration number never decreases, and outlives the shard's data.
+//! Invariant: the state depends only on the log, like that of the lab 1 machine.
 //!
 //! You may change how the state is represented, as long as the `pub(super)` functions keep their signatures.
 
@@ -57,7 +55,7 @@ impl Group {
     // ---- Lab 6A --------------------------------------------------------------------------------------
 
     /// Reads a key. Returns `None` if this group does not serve the key's shard.
-    // region lab6a: read the key from its shard's machine, unless the shard is absent or frozen (rules G1, G6)
+    // region lab6a: answer only for a shard that this group serves now (rules G1, G6)
     pub(super) fn serve_get(&self, key: &str) -> Option<KvOutcome> {
         let slot = &self.slots[shard_of(key)];
         let machine = slot.machine.as_ref().filter(|_| !slot.is_frozen)?;
@@ -65,7 +63,7 @@ impl Group {
     }
 
     /// Executes a write from the log. Returns `None` if this group does not serve the key's shard.
-    // region lab6a: execute the write on its shard's machine, unless the shard is absent or frozen (rules G1, G2)
+    // region lab6a: execute the write only on a shard that this group serves now (rules G1, G2)
     pub(super) fn serve_write(&mut self, op: Op, call: &KvCall) -> Option<KvOutcome> {
         let slot = &mut self.slots[shard_of(call.key())];
         let machine = slot.machine.as_mut().filter(|_| !slot.is_frozen)?;
@@ -86,7 +84,7 @@ impl Group {
     }
 
     /// Stops serving a shard and returns a copy. Returns `None` if the shard's move in `config` is already over.
-    // region lab6b: ignore an outdated command; otherwise stop serving the shard, remember the configuration, and return the shard's keys and sessions, however often you are asked (rules G1, G2, G6)
+    // region lab6b: end this group's service of the shard, and return all that its next owner needs; the command can arrive again, at any later time (rules G1, G2, G6)
     fn freeze_shard(&mut self, shard: Shard, config: u64) -> Option<Vec<u8>> {
         let slot = &mut self.slots[shard];
         if config < slot.config {
@@ -98,7 +96,7 @@ impl Group {
     }
 
     /// Starts serving a shard, from a copy that its old owner made.
-    // region lab6b: ignore a repeated or outdated command; otherwise serve the shard from the copy, and remember the configuration (rules G1, G2)
+    // region lab6b: take over the shard, without ever losing a write or serving it next to another group; the command can arrive again, at any later time (rules G1, G2)
     fn install_shard(&mut self, shard: Shard, config: u64, data: &[u8]) {
         if config > self.slots[shard].config {
             self.slots[shard] = Slot { config, machine: Some(Machine::restore(data)), is_frozen: false };
@@ -106,7 +104,7 @@ impl Group {
     }
 
     /// Deletes a shard that its new owner has installed.
-    // region lab6b: ignore an outdated command; otherwise drop the shard's data, but keep its configuration number (rules G2, G3)
+    // region lab6b: free the memory of a shard that has moved away, but never its only copy; the command can arrive again, at any later time (rules G2, G3)
     fn delete_shard(&mut self, shard: Shard, config: u64) {
         let slot = &mut self.slots[shard];
         if config == slot.config {
@@ -115,7 +113,7 @@ impl Group {
     }
 
     /// Encodes the group's state as a snapshot.
-    // region lab6b: encode everything that the results of later operations and commands depend on, in the format that `load_snapshot` reads (rule G5)
+    // region lab6b: encode the state so that a group that loads it behaves exactly like this one (rule G5)
     pub(super) fn save_shards(&self) -> Vec<u8> {
         let save = |(shard, slot): (Shard, &Slot)| SavedSlot {
             shard,

@@ -13,9 +13,9 @@ use adversary::{Adversary, Dice, Target};
 use clients::Clients;
 use labrpc::schema::Action;
 use monitors::kv::{Conduct, Limits};
-use std::time::Duration;
-use std::rc::Rc;
 use scenario::{Run, Scenario, ScenarioResult};
+use std::rc::Rc;
+use std::time::Duration;
 
 /// Returns one scenario for each part.
 #[rustfmt::skip]
@@ -27,16 +27,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part, sentence, source: "the course's design", points, rules, seeded: true, run }
     };
     vec![
-        scenario("lab1_11_adversary", 0, &["K1", "K2", "K3", "K5", "K6", "K7"], single_server),
-        scenario("lab3a_34_adversary", 0, &["K2", "K3", "K4", "K5", "K6"],
+        scenario("lab1_11_adversary", 10, &["K1", "K2", "K3", "K5", "K6", "K7"], single_server),
+        scenario("lab3a_34_adversary", 4, &["K2", "K3", "K4", "K5", "K6"],
             |seed| replicated::run(seed, "lab3a_34_adversary", false)),
-        scenario("lab3b_11_adversary", 0, &["K5", "K6", "L10"],
+        scenario("lab3b_11_adversary", 4, &["K5", "K6", "L10"],
             |seed| replicated::run(seed, "lab3b_11_adversary", true)),
-        scenario("lab6a_11_adversary", 0, &["G1", "K6"],
+        scenario("lab6a_11_adversary", 2, &["G1", "K6"],
             |seed| lab6::adversary::run(seed, "lab6a_11_adversary", lab6::adversary::Controllers::None)),
-        scenario("lab6b_16_adversary", 0, &["G1", "G2", "G3", "G4", "K6"],
+        scenario("lab6b_16_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
             |seed| lab6::adversary::run(seed, "lab6b_16_adversary", lab6::adversary::Controllers::One)),
-        scenario("lab6c_11_adversary", 0, &["G1", "G2", "G3", "G4", "K6"],
+        scenario("lab6c_11_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
             |seed| lab6::adversary::run(seed, "lab6c_11_adversary", lab6::adversary::Controllers::Many)),
     ]
 }
@@ -52,25 +52,29 @@ fn single_server(seed: u64) -> Run {
         );
         let mut conduct = Conduct::new(Limits { waiting: usize::MAX, no_quorum: Duration::from_secs(600) });
         adversary.monitor(Box::new(move |record| conduct.observe(record)));
-        let clients = Clients::new(&lone.sim, &adversary, Dice::new(seed, NAME), &lone.unanswered, repeats, &Rc::default());
+        let clients = Clients::new(
+            &lone.sim,
+            &adversary,
+            Dice::new(seed, NAME),
+            &lone.unanswered,
+            repeats,
+            &Rc::default(),
+        );
         adversary.supervise(Box::pin(attack_single_server(lone, adversary.clone(), clients))).await
     })
 }
 
 async fn attack_single_server(lone: LoneWorld, adversary: Adversary, clients: Clients) -> ScenarioResult {
-    for _ in 0..10 {
+    for _ in 0..16 {
         let work = clients.start(&[SERVER], true);
         adversary.attack();
         for _ in 0..4 {
+            adversary.after(SERVER.into(), Action::Executed, clients.dice.draw(1..=20), 1_000).await;
             // An overloaded server refuses requests.
-            if clients.dice.percent(25) {
-                lone.refuse_all()
-            } else {
-                lone.serve()
-            }
-            adversary.sleep_ms(clients.dice.draw(200..=1_500)).await;
+            lone.refuse_all();
+            adversary.sleep_ms(clients.dice.pick(&[0, 0, 100, 1_100])).await;
+            lone.serve();
         }
-        lone.serve();
         adversary.heal();
         work.finish(clients::SETTLE_MS).await?;
     }

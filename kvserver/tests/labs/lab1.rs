@@ -30,26 +30,26 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "One client runs get, put, append, compare-and-swap and delete on a reliable network.", true, basic),
         scenario("lab1_02_many_clients", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
             "Ten clients run concurrently. Their results must be linearizable.", true, many_clients),
-        scenario("lab1_03_unreliable", 15, &["K3", "K5", "K6", "K7"],
+        scenario("lab1_03_unreliable", 10, &["K3", "K5", "K6", "K7"],
             "Requests and replies are lost or delayed. Every operation is retried until it succeeds, and \
              takes effect exactly once.", true, unreliable),
-        scenario("lab1_04_lost_reply", 15, &["K5", "K6", "K7"],
+        scenario("lab1_04_lost_reply", 10, &["K5", "K6", "K7"],
             "The server executes a write, but its reply is lost. The retry must get the same result without being \
              executed again.", true, lost_reply),
-        scenario("lab1_05_repeated", 10, &["K5", "K6"],
+        scenario("lab1_05_duplicate_requests", 10, &["K5", "K6"],
             "Half of the requests arrive twice. Every operation must take effect only once.", true, repeated),
-        scenario("lab1_06_late", 10, &["K5", "K6"],
+        scenario("lab1_06_late_duplicates", 10, &["K5", "K6"],
             "Duplicates of requests arrive after their client has moved on to its next operation. They must \
              have no effect.", true, late),
-        scenario("lab1_07_unknown", 10, &["K1", "K2"],
+        scenario("lab1_07_unknown_outcome", 10, &["K1", "K2"],
             "The server stops responding, temporarily or permanently. The client retries, and reports an unknown \
              outcome if the operation may have been executed.", true, unknown),
         scenario("lab1_08_memory", 10, &[],
             "After serving 100,000 clients, the server stores at most 200 bytes per client.", false, memory),
-        scenario("lab1_09_others_write", 5, &["K5", "K6", "K7"],
+        scenario("lab1_09_retry_after_other_write", 5, &["K5", "K6", "K7"],
             "A failed compare-and-swap, a delete and a put are retried after another client has written. None of \
              them may be executed twice.", true, retries::others_write),
-        scenario("lab1_10_refused", 5, &["K1", "K2"],
+        scenario("lab1_10_server_refuses", 5, &["K1", "K2"],
             "The server refuses every request immediately. The client pauses between retries, and eventually \
              reports that the operation did not take effect.", true, retries::refused),
     ]
@@ -154,7 +154,8 @@ fn lost_reply(seed: u64) -> Run {
 }
 
 fn repeated(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable().duplicating(500), ..Setup::new("lab1_05_repeated", 1) };
+    let setup =
+        Setup { link: Link::unreliable().duplicating(500), ..Setup::new("lab1_05_duplicate_requests", 1) };
     simulate_lone(seed, setup, async |lone| {
         let work = Workload::start_lone(
             &lone,
@@ -167,7 +168,8 @@ fn repeated(seed: u64) -> Run {
 }
 
 fn late(seed: u64) -> Run {
-    let setup = Setup { link: Link::reordering().duplicating(300), ..Setup::new("lab1_06_late", 1) };
+    let setup =
+        Setup { link: Link::reordering().duplicating(300), ..Setup::new("lab1_06_late_duplicates", 1) };
     simulate_lone(seed, setup, async |lone| {
         let work = Workload::start_lone(
             &lone,
@@ -187,7 +189,7 @@ fn late(seed: u64) -> Run {
 }
 
 fn unknown(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_07_unknown", 1), async |lone| {
+    simulate_lone(seed, Setup::new("lab1_07_unknown_outcome", 1), async |lone| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = lone.client(patience);
         ok("put a 1", client.put("a", "1").await)?;

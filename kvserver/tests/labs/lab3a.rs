@@ -36,24 +36,24 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              exactly once.", true, unreliable),
         scenario("lab3a_04_one_key", 2, "the course's design", &["K4", "K5", "K6"],
             "Five clients append to and read a single key on a lossy network.", true, one_key),
-        scenario("lab3a_05_unavailable", 3, "the course's design", &["K2", "K4", "K6"],
+        scenario("lab3a_05_client_switches_server", 3, "the course's design", &["K2", "K4", "K6"],
             "A client's server is cut off from the other servers, and reports that within 4 s. The client switches \
              to another server, and notices when the first one is back, even after a long or repeated outage.", true, waiting::unavailable),
         scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
             "Servers in a minority partition never report success. They serve requests again within 3 s of \
              reconnecting.", true, waiting::minority),
-        scenario("lab3a_07_single_shot", 2, "the course's design", &["K4"],
+        scenario("lab3a_07_request_waits_for_election", 2, "the course's design", &["K4"],
             "A request arrives while there is no coordinator. It waits, and completes after the election.", true, waiting::single_shot),
         scenario("lab3a_08_no_quorum", 2, "the course's design", &["K4"],
             "Without a quorum, a server refuses reads and writes within 4 s.", true, waiting::no_quorum),
-        scenario("lab3a_09_partitions", 2, "the course's design", &["K4", "K5", "K6"],
+        scenario("lab3a_09_partitions", 1, "the course's design", &["K4", "K5", "K6"],
             "Five servers and five clients, with partitions of all kinds.", true, partitions),
         scenario("lab3a_10_crash_all", 3, "§5.6", &["K4", "K5", "K6"],
             "All servers crash and restart three times while clients are running. No acknowledged write is lost.", true, crash_all),
         scenario("lab3a_11_coordinator_changes", 2, "the course's design", &["K3", "K4", "K5"],
             "The coordinator is cut off while requests are pending. Its successor completes them, and each takes \
              effect exactly once.", true, waiting::coordinator_changes),
-        scenario("lab3a_12_no_loops", 2, "the course's design", &["K3"],
+        scenario("lab3a_12_no_forwarding_loops", 2, "the course's design", &["K3"],
             "A forwarded request reaches a server that is not the coordinator. The server refuses it \
              instead of forwarding it again.", true, waiting::no_loops),
         scenario("lab3a_13_paused_coordinator", 3, "thesis §6.4", &["K4", "K6"],
@@ -61,36 +61,36 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              coordinator, but must not serve reads from its stale state.", true, paused_coordinator),
         scenario("lab3a_14_bounded_queue", 2, "the course's design", &["K3"],
             "Without a coordinator, a server queues requests up to its limit and immediately refuses the rest.", true, waiting::bounded_queue),
-        scenario("lab3a_15_joins", 2, "the course's design", &["S2", "K4"],
+        scenario("lab3a_15_restart_catches_up", 2, "the course's design", &["S2", "K4"],
             "A restarted server announces itself and is brought up to date within 60 ms, even if no client is \
              writing.", true, joins),
         scenario("lab3a_16_speed", 2, "the course's design", &["K4"],
             "One client runs a thousand sequential operations through a server that is not the coordinator. The \
              average latency is at most 33 ms.", false, speed),
-        scenario("lab3a_17_crashes", 2, "§5.6", &["K4", "K5", "K6"],
+        scenario("lab3a_17_crashes", 1, "§5.6", &["K4", "K5", "K6"],
             "Servers crash and restart in quick succession.", true, crashes),
-        scenario("lab3a_18_one_way", 2, "the course's design", &["K4", "K6"],
+        scenario("lab3a_18_one_way_links", 1, "the course's design", &["K4", "K6"],
             "Some servers can send but not receive messages, or receive but not send them.", true, one_way),
-        scenario("lab3a_19_pauses", 2, "thesis §6.4", &["K4", "K6"],
+        scenario("lab3a_19_pauses", 1, "thesis §6.4", &["K4", "K6"],
             "Coordinators are paused, and links are slow.", true, pauses),
         scenario("lab3a_20_everything", 2, "the course's design", &["K4", "K5", "K6", "K7"],
             "Fifteen clients, seven servers and random keys, with partitions, crashes and pauses. All results are \
              linearizable, and every operation eventually completes.", true, everything),
-        scenario("lab3a_21_handed_on", 2, "the course's design", &["K3", "K4", "K5"],
+        scenario("lab3a_21_pending_requests_taken_over", 2, "the course's design", &["K3", "K4", "K5"],
             "Requests are pending at a deposed coordinator, and at a server that forwarded them to a paused \
              coordinator. The next coordinator completes them.", true, waiting::handed_on),
-        scenario("lab3a_22_lost_answer", 2, "the course's design", &["K6"],
+        scenario("lab3a_22_lost_forward_reply", 2, "the course's design", &["K6"],
             "A forwarded write is executed, but the reply to the forwarding server is lost. That server \
              must not report that the write failed.", true, waiting::lost_answer),
         scenario("lab3a_23_no_flood", 2, "the course's design", &["K4"],
             "Idle servers exchange no key/value messages. During 10 s without a quorum, a client keeps retrying, \
              pausing between attempts, until it succeeds.", true, clients::no_flood),
-        scenario("lab3a_24_passed_over", 2, "the course's design", &["K4"],
+        scenario("lab3a_24_unavailable_server_skipped", 2, "the course's design", &["K4"],
             "A client skips a server that it knows is cut off, and sticks with one that responds.", true, clients::passed_over),
-        scenario("lab3a_25_out_of_time", 2, "the course's design", &["K4", "K6"],
+        scenario("lab3a_25_timeout_is_not_failure", 2, "the course's design", &["K4", "K6"],
             "Requests time out while a coordinator is losing its quorum. Any that might still take effect must not \
              be reported as failed.", true, timeouts::out_of_time),
-        scenario("lab3a_26_same_index", 2, "§5.3", &["K4", "K5"],
+        scenario("lab3a_26_overwritten_entries", 2, "§5.3", &["K4", "K5"],
             "A paused coordinator's log entries are overwritten by its successor. The old coordinator must not \
              respond to its pending requests with the results of the new entries.", true, timeouts::same_index),
         scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
@@ -98,15 +98,15 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
             "Two clients read concurrently, and no other request follows. Both reads complete quickly, and so do a \
              read whose heartbeats are lost and a read while writes keep arriving.", true, clients::two_reads),
-        scenario("lab3a_29_alone", 1, "§5.3", &["K4", "K5"],
+        scenario("lab3a_29_single_server", 1, "§5.3", &["K4", "K5"],
             "A single-server cluster responds to clients immediately.", true, small_clusters::alone),
-        scenario("lab3a_30_waits", 1, "the course's design", &["K4"],
+        scenario("lab3a_30_server_starts_first", 1, "the course's design", &["K4"],
             "A server that starts before the others waits for them without flooding them with calls.", true, small_clusters::waits_for_others),
-        scenario("lab3a_31_read_anywhere", 1, "thesis §6.4", &["K4"],
+        scenario("lab3a_31_read_at_follower", 1, "thesis §6.4", &["K4"],
             "A server that is not the leader receives a read request. It immediately returns the leader's ID.", true, small_clusters::read_anywhere),
         scenario("lab3a_32_two_servers", 0, "the course's design", &["K4"],
             "A client can reach only one of two servers, and uses that one.", true, small_clusters::two_servers),
-        scenario("lab3a_33_far_apart", 0, "the course's design", &["K4"],
+        scenario("lab3a_33_slow_network", 0, "the course's design", &["K4"],
             "Messages take up to 15 ms. A forwarded request completes without being retried.", true, small_clusters::far_apart),
     ]
 }
@@ -227,7 +227,7 @@ fn crash_all(seed: u64) -> Run {
 const JOIN_MS: u64 = 60;
 
 fn joins(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_15_joins", 3), async |cluster| {
+    simulate(seed, Setup::new("lab3a_15_restart_catches_up", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
@@ -304,7 +304,7 @@ fn crashes(seed: u64) -> Run {
 }
 
 fn one_way(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_18_one_way", 3), async |cluster| {
+    simulate(seed, Setup::new("lab3a_18_one_way_links", 3), async |cluster| {
         run_workload(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::OneWay], 6, 200).await
     })
 }

@@ -13,7 +13,7 @@ use scenario::{Run, Scenario, ScenarioResult, unmet};
 
 /// The log size in bytes above which a snapshot is due.
 const LOG_BYTES: u64 = 1_000;
-/// The maximum number of snapshots in `lab3b_02_small`: five times as many as needed.
+/// The maximum number of snapshots in `lab3b_02_snapshot_is_small`: five times as many as needed.
 const MAX_SNAPSHOTS: u64 = 600;
 /// The time that clients have to finish after the last fault, in virtual milliseconds.
 const SETTLE_MS: u64 = 15_000;
@@ -25,26 +25,26 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part: "lab3b", sentence, source, points, rules, seeded, run }
     };
     vec![
-        scenario("lab3b_01_trimmed", 4, "§7", &["K5", "L10"],
+        scenario("lab3b_01_log_is_compacted", 4, "§7", &["K5", "L10"],
             "The log stays below eight times its limit while five clients read and write, and then while \
              ten clients write heavily.", true, trimmed),
-        scenario("lab3b_02_small", 4, "§7", &["K5"],
+        scenario("lab3b_02_snapshot_is_small", 4, "§7", &["K5"],
             "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most 500 bytes.", false, small),
         scenario("lab3b_03_recovery", 5, "§7", &["K5", "L12"],
             "All servers restart from their snapshots without losing data.", true, recovery),
-        scenario("lab3b_04_laggard", 5, "§7", &["K5", "L10"],
+        scenario("lab3b_04_lagging_server", 5, "§7", &["K5", "L10"],
             "A server that missed entries that have since been compacted receives the snapshot, and serves requests \
              from it.", true, laggard),
         scenario("lab3b_05_executed_once", 5, "§7", &["K5", "K6"],
             "A write is executed but its reply is lost; then a snapshot is taken and all servers restart. \
              The retry must not execute the write again.", true, executed_once),
-        scenario("lab3b_06_unreliable", 4, "§7", &["K5", "K6", "L10"],
+        scenario("lab3b_06_unreliable", 2, "§7", &["K5", "K6", "L10"],
             "Servers take snapshots and crash on a lossy network.", true, unreliable),
-        scenario("lab3b_07_everything", 5, "§7", &["K4", "K5", "K6", "L10"],
+        scenario("lab3b_07_everything", 3, "§7", &["K4", "K5", "K6", "L10"],
             "Fifteen clients and seven servers, with snapshots and every kind of fault.", true, everything),
-        scenario("lab3b_08_large", 4, "§7", &["K5", "L10"],
+        scenario("lab3b_08_large_snapshot", 4, "§7", &["K5", "L10"],
             "While clients are writing, a server that was cut off receives a 20,000-byte snapshot in forty messages.", true, large),
-        scenario("lab3b_09_cut_at_its_end", 2, "thesis §6.4", &["K4", "L10"],
+        scenario("lab3b_09_read_after_compaction", 2, "thesis §6.4", &["K4", "L10"],
             "A snapshot covers the whole log, and no client is writing. Reads must still be served.", true, cut_at_its_end),
         scenario("lab3b_10_many_sessions", 2, "§7", &["K5", "L12"],
             "Ten clients retry their writes after the servers have restarted from snapshots. None of the writes may \
@@ -57,7 +57,7 @@ fn setup_with_snapshots(name: &'static str, servers: u8) -> Setup {
 }
 
 fn trimmed(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_01_trimmed", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots("lab3b_01_log_is_compacted", 3), async |cluster| {
         cluster.await_ready().await?;
         let work = Workload::start(
             &cluster,
@@ -106,7 +106,7 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
 }
 
 fn small(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_02_small", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots("lab3b_02_snapshot_is_small", 3), async |cluster| {
         cluster.await_ready().await?;
         let mut client = cluster.client(cluster.all()[0]);
         for n in 0..800 {
@@ -215,7 +215,7 @@ async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
 }
 
 fn laggard(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_04_laggard", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots("lab3b_04_lagging_server", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
@@ -322,7 +322,7 @@ fn everything(seed: u64) -> Run {
 }
 
 fn large(seed: u64) -> Run {
-    let setup = Setup { max_chunk: 512, ..setup_with_snapshots("lab3b_08_large", 3) };
+    let setup = Setup { max_chunk: 512, ..setup_with_snapshots("lab3b_08_large_snapshot", 3) };
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
@@ -362,7 +362,7 @@ fn large(seed: u64) -> Run {
 }
 
 fn cut_at_its_end(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_09_cut_at_its_end", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots("lab3b_09_read_after_compaction", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         // This value exceeds the log size limit, so it is compacted into a snapshot and the log becomes empty.

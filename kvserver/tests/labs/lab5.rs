@@ -23,24 +23,24 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part: "lab5", sentence, source: "Lab 5", points, rules: &[], seeded: true, run }
     };
     vec![
-        scenario("lab5_01_whole", 10,
+        scenario("lab5_01_intact_log", 10,
             "A log spans several segments, and the oldest ones have been deleted. Recovery returns \
              everything that is left, at a cost proportional to its length.", whole),
-        scenario("lab5_02_cut", 20,
+        scenario("lab5_02_torn_write", 20,
             "The power fails at an arbitrary point, possibly in the middle of a write. Recovery returns every \
              acknowledged batch and no partial batches.", cut),
-        scenario("lab5_03_sectors", 15,
+        scenario("lab5_03_reordered_sectors", 15,
             "The power fails, and only some sectors of the last writes have reached the disk. An intact batch \
              after a torn one does not always mean damage.", sectors),
-        scenario("lab5_04_used_before", 10,
+        scenario("lab5_04_reused_segments", 10,
             "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", used_before),
         scenario("lab5_05_missing_segment", 10,
             "A segment in the middle of the log is missing. Recovery must report corruption instead of truncating \
              the log there.", missing_segment),
-        scenario("lab5_06_rot", 20,
+        scenario("lab5_06_bit_flip", 20,
             "A single bit on the disk has flipped. Either no data is affected, or recovery reports the \
              damaged batch. It also reports an intact batch whose records are invalid.", rot),
-        scenario("lab5_07_leftovers", 15,
+        scenario("lab5_07_batches_after_gap", 15,
             "A server that does not sync its writes loses a batch in the middle of the log. The batches after it \
              must never reappear.", leftovers),
     ]
@@ -68,7 +68,7 @@ fn specimen(seed: u64, fsync: bool) -> SimulatedLog {
 }
 
 fn whole(seed: u64) -> Run {
-    run_disk_scenario("lab5_01_whole", seed, async move |disk| {
+    run_disk_scenario("lab5_01_intact_log", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
         for _ in 0..5 {
             write_batches(&mut log, &mut chance, 15);
@@ -81,7 +81,7 @@ fn whole(seed: u64) -> Run {
 }
 
 fn cut(seed: u64) -> Run {
-    run_disk_scenario("lab5_02_cut", seed, async move |disk| {
+    run_disk_scenario("lab5_02_torn_write", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
         write_batches(&mut log, &mut chance, 30);
         for_each_crash_point(&disk, &log, async |moment| {
@@ -96,7 +96,7 @@ fn cut(seed: u64) -> Run {
 }
 
 fn sectors(seed: u64) -> Run {
-    run_disk_scenario("lab5_03_sectors", seed, async move |disk| {
+    run_disk_scenario("lab5_03_reordered_sectors", seed, async move |disk| {
         let mut chance = disk.sim.stream("log");
         // Without a sync after each batch, an intact batch can follow a torn one.
         for fsync in [true, false] {
@@ -145,7 +145,7 @@ fn random_sectors(chance: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
 }
 
 fn used_before(seed: u64) -> Run {
-    run_disk_scenario("lab5_04_used_before", seed, async move |disk| {
+    run_disk_scenario("lab5_04_reused_segments", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
         for _ in 0..20 {
             write_batches(&mut log, &mut chance, 5);
@@ -177,7 +177,7 @@ fn missing_segment(seed: u64) -> Run {
 }
 
 fn rot(seed: u64) -> Run {
-    run_disk_scenario("lab5_06_rot", seed, async move |disk| {
+    run_disk_scenario("lab5_06_bit_flip", seed, async move |disk| {
         let mut chance = disk.sim.stream("log");
         // If a server does not sync its writes, the evidence that a batch was durable is not in the next batch but in a
         // later one.
@@ -226,7 +226,7 @@ async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, chance: &mut Stream
 }
 
 fn leftovers(seed: u64) -> Run {
-    run_disk_scenario("lab5_07_leftovers", seed, async move |disk| {
+    run_disk_scenario("lab5_07_batches_after_gap", seed, async move |disk| {
         let mut chance = disk.sim.stream("log");
         for round in 0..40 {
             let mut log = specimen(seed + 1_000 * round, false);

@@ -3,7 +3,7 @@
 use crate::Adversary;
 use crate::events::{EventType, Scene, Trigger};
 use crate::faults::Fault;
-use crate::messages::{Rule, Scope};
+use crate::messages::{Release, Rule, Scope, Treatment};
 use labrpc::schema::{Action, Node, Server};
 use labrpc_sim::Link;
 use std::future::{Future, poll_fn};
@@ -16,7 +16,10 @@ use std::task::Poll;
 enum Blow {
     Server(Fault),
     /// Applies to the calls that the victim makes, or else to those that it serves.
-    Messages { rule: Rule, is_caller: bool },
+    Messages {
+        rule: Rule,
+        is_caller: bool,
+    },
 }
 
 /// Whom a trap hits.
@@ -102,7 +105,9 @@ impl Adversary {
 
     /// Begins an attack on one server, which the others of its group should hardly notice.
     pub fn attack_only(&self, victim: Server) {
-        for blow in [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_message_fault()] {
+        for blow in
+            [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_message_fault()]
+        {
             self.set(Trap { aim: Aim::Only(victim), event: None, ..self.draw_trap(blow) });
         }
     }
@@ -156,14 +161,24 @@ impl Adversary {
     /// Cuts off the whole group soon after each election, until the leader has given up. No log gets ahead of the others in
     /// the meantime, so the same server often leads again, and gets the replies from its own past.
     fn repeat_elections(&self, election: Action) {
-        let trap = Trap { max_count: 1, end: None, aim: Aim::Node, ..self.draw_trap(Blow::Server(Fault::Blackout)) };
+        let trap =
+            Trap { max_count: 1, end: None, aim: Aim::Node, ..self.draw_trap(Blow::Server(Fault::Blackout)) };
         let trap = Trap { duration_ms: 1_200..=1_300, pause_ms: 1_200..=1_200, ..trap };
         self.set(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
         self.set(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
+        let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
+        let rule = Rule { treatment: Treatment::Hold, is_reply: false, method: None, percent: 30, release };
+        for caller in self.target.groups.concat() {
+            self.messages.add(rule.clone(), Scope { caller: Some(caller.into()), callee: None });
+            self.messages.add(
+                Rule { is_reply: true, percent: 10, ..rule.clone() },
+                Scope { caller: Some(caller.into()), callee: None },
+            );
+        }
     }
 
     fn draw_trap(&self, blow: Blow) -> Trap {
-        let (dice, longest) = (&self.dice, self.dice.pick(&[100, 700, 1_500, 1_500]));
+        let (dice, longest) = (&self.dice, self.dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]));
         Trap {
             event: Some(self.draw_event()),
             max_count: dice.pick(&[1, 1, 3, 8]),

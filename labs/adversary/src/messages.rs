@@ -92,12 +92,17 @@ impl Adversary {
         }
         let latch = |Release { event, at_caller, max_count }| {
             let (latch, at) = (Latch::default(), Some(if at_caller { caller } else { callee }));
-            self.events.release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
+            self.events
+                .release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
             latch
         };
         // Such a reply is recent, but is about an old request.
         if answers_held && self.dice.percent(self.messages.held_twice_percent.get()) {
-            return Some(Handling::Hold(latch(Release { event: self.draw_event(), at_caller: true, max_count: 4 })));
+            return Some(Handling::Hold(latch(Release {
+                event: self.draw_event(),
+                at_caller: true,
+                max_count: 4,
+            })));
         }
         let rules = self.messages.rules.borrow();
         let (rule, _) = &**rules.iter().find(|added| {
@@ -118,15 +123,22 @@ impl Adversary {
 
     pub(crate) fn draw_release(&self) -> Release {
         match self.target.election.filter(|_| self.dice.percent(40)) {
-            Some(election) => Release { event: election.into(), at_caller: self.dice.percent(85), max_count: 1 },
-            None => Release { event: self.draw_event(), at_caller: self.dice.percent(50), max_count: self.dice.pick(&[1, 2, 4]) },
+            Some(election) => {
+                Release { event: election.into(), at_caller: self.dice.percent(85), max_count: 1 }
+            }
+            None => Release {
+                event: self.draw_event(),
+                at_caller: self.dice.percent(50),
+                max_count: self.dice.pick(&[1, 2, 4]),
+            },
         }
     }
 
     pub(crate) fn draw_rule(&self) -> Rule {
         let (dice, methods) = (&self.dice, self.messages.methods.borrow());
         let repeat = if self.target.repeats { Treatment::Repeat } else { Treatment::Hold };
-        let treatment = dice.pick(&[Treatment::Lose, Treatment::Hold, Treatment::Hold, Treatment::Hold, repeat, repeat]);
+        let treatment =
+            dice.pick(&[Treatment::Lose, Treatment::Hold, Treatment::Hold, Treatment::Hold, repeat, repeat]);
         Rule {
             treatment,
             is_reply: treatment != Treatment::Repeat && dice.percent(50),
@@ -144,7 +156,8 @@ impl Adversary {
             let rule = self.draw_rule();
             let share = if 5 * count > total { 15 } else { 40 };
             let percent = if rule.treatment == Treatment::Repeat { 2 * share } else { share };
-            self.messages.add(Rule { method: Some(method), percent, release: None, ..rule }, Scope::default());
+            self.messages
+                .add(Rule { method: Some(method), percent, release: None, ..rule }, Scope::default());
         }
         self.messages.held_twice_percent.set(self.dice.pick(&[0, 70, 100]));
     }

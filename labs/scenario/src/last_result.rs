@@ -58,6 +58,9 @@ impl LastResult {
             .filter(|file| file.path().extension().is_some_and(|ending| ending == "json"))
             .filter_map(|file| std::fs::read_to_string(file.path()).ok());
         let results = texts.filter_map(|text| serde_json::from_str::<LastResult>(&text).ok());
-        results.map(|result| (result.scenario.clone(), result)).collect()
+        let mut results: Vec<LastResult> = results.collect();
+        // There can be an older one under the scenario's former name.
+        results.sort_by_key(|result| result.built_ms);
+        results.into_iter().map(|result| (crate::current_name(&result.scenario).to_owned(), result)).collect()
     }
 }

@@ -145,7 +145,7 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Sc
     }
     let mut chosen = Vec::new();
     for name in &options.names {
-        let found = scenarios.iter().find(|scenario| scenario.name == name);
+        let found = scenarios.iter().find(|scenario| scenario.name == crate::current_name(name));
         chosen.push(*found.ok_or_else(|| format!("unknown scenario {name}"))?);
     }
     if options.names.is_empty() {

@@ -58,7 +58,11 @@ impl Seeds {
 pub(crate) fn arguments() -> Arguments {
     // libtest also accepts both spellings.
     let spelled = |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
-    Arguments::from_iter(std::env::args_os().map(spelled))
+    let mut arguments = Arguments::from_iter(std::env::args_os().map(spelled));
+    for name in arguments.filter.iter_mut().chain(&mut arguments.skip) {
+        *name = crate::current_name(name).to_owned();
+    }
+    arguments
 }
 
 /// Returns the filter on the command line if it selects none of these tests.

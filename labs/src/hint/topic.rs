@@ -56,6 +56,7 @@ impl<'a> HintBook<'a> {
     /// # Errors
     /// Returns an error if there is no match, or more than one.
     pub fn find(&self, name: &str) -> Result<Topic<'_>, CliError> {
+        let name = scenario::current_name(name);
         if let Some(rule) = tracecheck::rule(&name.to_uppercase()) {
             return Ok(Topic::Rule(rule, self.rules.iter().find(|hint| hint.name == rule.id)));
         }

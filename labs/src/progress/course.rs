@@ -7,7 +7,7 @@ use super::stubs::{self, Location};
 use crate::error::CliError;
 use crate::fingerprint;
 use crate::hint_files::{self, PartHints};
-use crate::student_files::{Part, StudentFiles};
+use crate::student_files::{self, Part, StudentFiles};
 use crate::targets::{self, Workspace, built};
 use scenario::last_result::{LastResult, built_ms};
 use scenario::line::Listed;
@@ -26,6 +26,8 @@ pub struct Course {
 pub struct PartProgress {
     /// The name of the part, for example `lab2a`.
     pub lab: String,
+    /// Whether the starter came with this part's solution.
+    pub is_provided: bool,
     /// The functions to write, in the recommended order.
     pub functions: Vec<Function>,
     /// The scored tests.
@@ -121,7 +123,7 @@ impl PartProgress {
     /// because it may have been handed out with its solution.
     fn is_unfinished(&self) -> bool {
         let passed = self.passed().count();
-        let is_partly_run = passed > 0 && passed < self.tests.len();
+        let is_partly_run = !self.is_provided && passed > 0 && passed < self.tests.len();
         self.stubs().next().is_some() || self.failed().next().is_some() || is_partly_run
     }
 
@@ -153,10 +155,12 @@ impl Course {
         let target = targets::directory(root);
         let last = LastResult::load_all(&targets::results_directory(&target));
         let scenarios = scenarios(workspace, &target);
+        let provided = std::fs::read_to_string(root.join(student_files::PROVIDED)).unwrap_or_default();
         let parts = list.parts.iter().map(|part| {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
             let progress = PartProgress {
                 lab: part.lab.clone(),
+                is_provided: provided.lines().any(|line| line.trim() == part.lab),
                 functions: functions(part, &hints, &read_part_files(root, part)?),
                 tests: tests(part, &hints, &scenarios, &last),
             };
@@ -175,7 +179,9 @@ impl Course {
         under_way
             .or_else(|| self.parts[after_begun..].iter().find(is_open))
             .or_else(|| self.parts.iter().find(is_open))
-            .or_else(|| self.parts.iter().find(|part| part.passed().count() < part.tests.len()))
+            .or_else(|| {
+                self.parts.iter().find(|part| !part.is_provided && part.passed().count() < part.tests.len())
+            })
     }
 
     /// Returns the next task in the course.

@@ -204,7 +204,7 @@ pub fn convert_run(
     root: &Path,
 ) -> Result<(Script, Vec<String>), CliError> {
     let mut named = program.list()?;
-    named.retain(|one| one.name.starts_with(test));
+    named.retain(|one| one.name.starts_with(scenario::current_name(test)));
     let is_seeded = named.iter().all(|one| one.seeded);
     let named: Vec<String> = named.into_iter().map(|one| one.name).collect();
     let [name] = &named[..] else {

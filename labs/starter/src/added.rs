@@ -51,6 +51,12 @@ pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: 
     for (path, text) in SETTINGS.into_iter().chain([("AGENTS.md", agents.as_str())]) {
         files.entry(path.to_owned()).or_insert_with(|| fill(text).into_bytes());
     }
+    if solved > 0 {
+        files.insert(
+            labs::student_files::PROVIDED.to_owned(),
+            (labs[..solved].join("\n") + "\n").into_bytes(),
+        );
+    }
     let readme = readme(files, parts, solved);
     files.insert("README.md".to_owned(), fill(&readme).into_bytes());
 }
@@ -59,8 +65,8 @@ pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: 
 fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
     let open = parts.get(solved);
     let lab = open.or(parts.last()).map_or("", |part| part.lab.as_str());
-    let tests = format!("/tests/labs/{lab}.rs");
-    let package = files.keys().find_map(|path| path.strip_suffix(&tests)).unwrap_or("raft");
+    let mut tests = files.keys().filter(|path| path.ends_with(&format!("/{lab}.rs")));
+    let package = tests.find_map(|path| Some(path.split_once("/tests/labs/")?.0)).unwrap_or("raft");
     let (result, next_step) = match open {
         Some(_) => (
             "fails as expected: nothing is implemented yet",

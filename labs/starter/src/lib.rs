@@ -133,6 +133,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
     unreleased::withhold_tests(&mut files, &list.parts[released..])?;
     manifests::trim(&mut files, &course)?;
     added::add(&mut files, &list.parts[..released], solved, handout.assistants);
+    selection::remove_dead_links(&mut files, &course);
     Ok(files)
 }
 

@@ -51,3 +51,35 @@ fn is_for_developers(path: &str) -> bool {
     };
     graded.ends_with(".golden") || graded.split('/').any(|part| part == "kit" || part == "kit.rs")
 }
+
+/// Turns links to pages that stay in the course's own tree into plain text.
+pub(crate) fn remove_dead_links(starter: &mut Files, course: &Files) {
+    let missing: Vec<&String> = course.keys().filter(|path| !starter.contains_key(*path)).collect();
+    for (page, bytes) in starter.iter_mut().filter(|(path, _)| path.ends_with(".md")) {
+        let mut text = String::from_utf8_lossy(bytes).into_owned();
+        let middles: Vec<usize> = text.rmatch_indices("](").map(|(at, _)| at).collect();
+        for middle in middles {
+            let (Some(start), Some(length)) = (text[..middle].rfind('['), text[middle..].find(')')) else {
+                continue;
+            };
+            if missing.contains(&&resolve(page, &text[middle + 2..middle + length])) {
+                text.replace_range(middle..=middle + length, "");
+                text.remove(start);
+            }
+        }
+        *bytes = text.into_bytes();
+    }
+}
+
+/// Returns the path that a link on a page refers to.
+fn resolve(page: &str, link: &str) -> String {
+    let mut path: Vec<&str> = page.split('/').collect();
+    path.pop();
+    for name in link.split('#').next().unwrap_or_default().split('/') {
+        match name {
+            ".." => drop(path.pop()),
+            _ => path.push(name),
+        }
+    }
+    path.join("/")
+}

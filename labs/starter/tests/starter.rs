@@ -287,6 +287,32 @@ fn the_list_of_files_is_checked() {
     assert!(parse("[[part]]\nlabs = \"lab2a\"\n").starts_with("labs/student-files.toml: TOML parse error"));
 }
 
+#[test]
+fn links_to_pages_that_students_lack_become_text() {
+    let workspace = workspace(&[
+        (
+            "COMPATIBILITY.md",
+            "[Answers](labs/book/instructors/answers.md#a), [start](labs/book/src/start.md).",
+        ),
+        (
+            "labs/book/src/start.md",
+            "See [the design](../../../ARCHITECTURE.md) or [Raft](https://raft.github.io).",
+        ),
+    ]);
+    let files = generate(workspace.path(), &solved("lab2a")).expect("a good workspace");
+    assert_eq!(text(&files, "COMPATIBILITY.md"), "Answers, [start](labs/book/src/start.md).");
+    assert_eq!(text(&files, "labs/book/src/start.md"), "See the design or [Raft](https://raft.github.io).");
+}
+
+#[test]
+fn the_readme_names_the_package_of_tests_in_a_subfolder() {
+    let root =
+        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
+    let files = generate(root, &solved("lab5")).expect("the course is valid");
+    assert!(text(&files, "README.md").contains("cargo test -p kvserver lab6a_01"));
+    assert!(text(&files, labs::student_files::PROVIDED).ends_with("lab4b\nlab5\n"));
+}
+
 /// Checks the course's own markers and list.
 #[test]
 fn this_workspace_is_valid() {

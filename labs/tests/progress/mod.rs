@@ -49,7 +49,12 @@ fn part(lab: &str, written: usize, functions: usize, results: &[Outcome]) -> Par
         edited: *result != Outcome::Unknown,
     };
     let tests = results.iter().enumerate().map(test).collect();
-    PartProgress { lab: lab.to_owned(), functions: (0..functions).map(function).collect(), tests }
+    PartProgress {
+        lab: lab.to_owned(),
+        is_provided: false,
+        functions: (0..functions).map(function).collect(),
+        tests,
+    }
 }
 
 fn next(parts: &[PartProgress]) -> String {
@@ -93,6 +98,10 @@ fn the_next_task_follows_the_students_progress() {
     assert_eq!(next(&[solved.clone(), fresh("lab2a")]), "write lab2a_f0");
     assert_eq!(next(&[solved, done("lab2a")]), "run lab1");
     assert_eq!(next(&[done("lab1")]), "done");
+    let provided = |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
+    let earlier = [provided("lab1", &[Passed, Unknown]), provided("lab4a", &[Unknown])];
+    assert_eq!(next(&[&earlier[..], &[part("lab6a", 3, 3, &[Unknown])]].concat()), "run lab6a");
+    assert_eq!(next(&[&earlier[..], &[done("lab6a")]].concat()), "done");
 }
 
 #[test]

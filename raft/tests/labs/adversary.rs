@@ -35,15 +35,15 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part: &name[..5], sentence, source, points, rules, seeded: true, run }
     };
     vec![
-        scenario("lab2a_29_adversary", 0, "§5.2", &["E3", "E4", "E6"],
+        scenario("lab2a_29_adversary", 2, "§5.2", &["E3", "E4", "E6"],
             |seed| run(seed, "lab2a_29_adversary", Part::Elections)),
-        scenario("lab2b_24_adversary", 0, "§5.3", &["L2", "L3", "L5"],
+        scenario("lab2b_24_adversary", 2, "§5.3", &["L2", "L3", "L5"],
             |seed| run(seed, "lab2b_24_adversary", Part::Replication)),
-        scenario("lab2c_14_adversary", 0, "§5.6", &["D1", "L9"],
+        scenario("lab2c_14_adversary", 2, "§5.6", &["D1", "L9"],
             |seed| run(seed, "lab2c_14_adversary", Part::Persistence)),
-        scenario("lab2d_16_adversary", 0, "§7", &["L10", "L12"],
+        scenario("lab2d_16_adversary", 2, "§7", &["L10", "L12"],
             |seed| run(seed, "lab2d_16_adversary", Part::Snapshots)),
-        scenario("lab4a_30_adversary", 0, "§6", &["M1", "M2", "M3"],
+        scenario("lab4a_30_adversary", 5, "§6", &["M1", "M2", "M3"],
             |seed| run(seed, "lab4a_30_adversary", Part::Membership)),
     ]
 }
@@ -77,6 +77,7 @@ fn run(seed: u64, name: &'static str, part: Part) -> Run {
             Part::Membership => dice.pick(&[0, 0, 7, 20]),
             _ => 0,
         },
+        snapshot_skew: if part == Part::Snapshots { dice.pick(&[0, 1, 8]) } else { 0 },
         ..Setup::new(name, if has_members { 5 } else { voters })
     };
     let first = setup.config().voters.into_iter().collect();
@@ -132,17 +133,19 @@ fn target(cluster: &Cluster, part: Part) -> Target {
 impl Game {
     async fn play(self) -> ScenarioResult {
         self.recover().await?;
-        for _ in 0..self.rounds() {
+        // As many as make a part's tests take up to a fifth longer.
+        let attacks = match self.part {
+            Part::Elections => 7,
+            Part::Replication | Part::Membership => 5,
+            Part::Persistence | Part::Snapshots => 4,
+        };
+        for _ in 0..attacks {
             self.adversary.attack();
             self.work(self.dice.draw(3_000..=6_000)).await;
             self.adversary.heal();
             self.recover().await?;
         }
         self.check_service().await
-    }
-
-    fn rounds(&self) -> u64 {
-        std::env::var("ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(4)
     }
 
     fn members(&self) -> Vec<Server> {
@@ -152,7 +155,8 @@ impl Game {
     /// Makes requests for a while. Their pace and mix differ each time.
     async fn work(&self, ms: u64) {
         let (dice, mut elapsed) = (&self.dice, 0);
-        let (max_pause_ms, max_burst) = dice.pick(&[(100, 1), (300, 1), (300, 4), (1_500, 3), (2_000, 25)]);
+        let (max_pause_ms, max_burst) =
+            dice.pick(&[(100, 1), (300, 1), (300, 4), (1_500, 3), (1_500, 25), (2_500, 40)]);
         let (administration, transfers) = (dice.pick(&[20, 60]), dice.pick(&[0, 30, 100]));
         while elapsed < ms {
             // A server that wrongly believes to be the leader gets requests too.
@@ -165,7 +169,9 @@ impl Game {
                     continue;
                 };
                 match &self.administrators {
-                    Some(administrators) if dice.percent(administration) => administrators.ask(server, transfers),
+                    Some(administrators) if dice.percent(administration) => {
+                        administrators.ask(server, transfers)
+                    }
                     _ => (0..dice.draw(1..=max_burst)).for_each(|_| self.propose(server, raft.clone())),
                 }
             }
@@ -220,5 +226,4 @@ impl Game {
         };
         self.adversary.spawn(Node::Server(server), &request, Box::pin(task));
     }
-
 }

@@ -49,7 +49,8 @@ impl Cluster {
         let peers: Vec<_> = peers.collect();
         let config = self.setup.config();
         self.deliveries.borrow_mut().record_start(me);
-        let (deliveries, every) = (self.deliveries.clone(), self.setup.snapshot_every);
+        let deliveries = self.deliveries.clone();
+        let every = self.setup.snapshot_every + self.setup.snapshot_skew * u64::from(me.0 - 1);
         let itself: Rc<RefCell<Option<Raft>>> = Rc::default();
         let handle = itself.clone();
         let deliver = Box::new(move |delivery| match delivery {

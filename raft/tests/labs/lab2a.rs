@@ -35,7 +35,7 @@ fn scripts() -> Vec<Scenario> {
             "Messages from an old term are rejected and change nothing."),
         script!("lab2a", "lab2a_06_duplicate_vote", "duplicate_vote", 1, "§5.2", &["E4", "E5", "E6"],
             "A vote that arrives three times counts once."),
-        script!("lab2a", "lab2a_07_old_vote", "old_vote", 1, "§5.2", &["E1", "E9"],
+        script!("lab2a", "lab2a_07_late_votes", "old_vote", 1, "§5.2", &["E1", "E9"],
             "Votes that arrive after their term has ended do not count."),
         script!("lab2a", "lab2a_08_split_vote", "split_vote", 1, "§5.2", &["S3", "E4", "E10"],
             "Two candidates split the vote in one term; after the next timeout, one of them is elected."),
@@ -44,12 +44,12 @@ fn scripts() -> Vec<Scenario> {
         script!("lab2a", "lab2a_10_step_down", "step_down", 1, "thesis §6.2", &["E4", "E6"],
             "Two of four votes are not enough to win an election, and a leader that does not hear from a quorum \
              steps down and restarts its election timer."),
-        script!("lab2a", "lab2a_24_old_answers", "old_answers", 1, "thesis §6.2", &["E4", "E9"],
+        script!("lab2a", "lab2a_24_stale_replies", "old_answers", 1, "thesis §6.2", &["E4", "E9"],
             "Replies from a leader's earlier term do not count towards its current quorum check."),
         script!("lab2a", "lab2a_11_pre_votes", "pre_votes", 1, "thesis §9.6", &["S3", "E3"],
             "Pre-votes count only towards the attempt that requested them, change no state, and are refused while \
              the leader is alive."),
-        explored!("lab2a", "lab2a_23_every_order", "elections", 0, "Figure 3",
+        explored!("lab2a", "lab2a_23_all_message_orders", "elections", 0, "Figure 3",
             "With three servers and two elections, no term has two leaders, regardless of message order, loss or \
              duplication."),
     ]
@@ -63,10 +63,10 @@ fn simulations() -> Vec<Scenario> {
     vec![
         scenario("lab2a_01_first_leader", 1, "§5.2", &["T1", "T2", "S1", "S2", "S3", "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8"],
             "Three servers elect a leader within 5 s, and the leader and term stay the same for another 2 s.", first_leader),
-        scenario("lab2a_12_leader_cut", 1, "§5.2", &["E4", "E6", "E8"],
+        scenario("lab2a_12_leader_disconnected", 1, "§5.2", &["E4", "E6", "E8"],
             "A disconnected leader is replaced and later rejoins without disrupting the cluster; there is a leader \
              if and only if a quorum is connected.", leader_cut),
-        scenario("lab2a_13_many_cuts", 1, "§5.2", &["E4", "E6", "E8"],
+        scenario("lab2a_13_many_disconnections", 0, "§5.2", &["E4", "E6", "E8"],
             "A seven-server cluster has a leader in each of ten rounds, with three servers disconnected in each \
              round.", many_cuts),
         scenario("lab2a_14_equal_timers", 1, "§5.2", &["E4", "E10"],
@@ -86,23 +86,23 @@ fn simulations() -> Vec<Scenario> {
         scenario("lab2a_19_deaf_disruptor", 1, "thesis §9.6", &["S3"],
             "A server that can send but not receive messages keeps requesting votes for 10 s without deposing the \
              leader.", deaf_disruptor),
-        scenario("lab2a_20_half_cut", 1, "thesis §9.6", &["S3"],
+        scenario("lab2a_20_one_link_down", 1, "thesis §9.6", &["S3"],
             "A follower that is disconnected only from the leader keeps requesting votes for 5 s and then rejoins, \
              without deposing the leader.", half_cut),
-        scenario("lab2a_21_raw_disruptor", 1, "thesis §4.2.3", &["E7", "E8", "E10"],
+        scenario("lab2a_21_outdated_candidate", 1, "thesis §4.2.3", &["E7", "E8", "E10"],
             "The leader fails while a server with an outdated log keeps requesting votes in ever higher terms: a \
              new leader is elected within 5 s.", raw_disruptor),
-        scenario("lab2a_25_returning", 1, "thesis §9.6", &["S3"],
+        scenario("lab2a_25_followers_rejoin", 1, "thesis §9.6", &["S3"],
             "In a three-server cluster, followers disconnect and rejoin twenty times without deposing the leader.", returning),
-        scenario("lab2a_26_halves", 0, "§5.2", &["E4", "E6"],
+        scenario("lab2a_26_even_split", 0, "§5.2", &["E4", "E6"],
             "When four servers are split into two halves, neither half has a leader; when the partition \
              heals, they elect one.", halves),
-        scenario("lab2a_27_alone", 1, "§5.2", &["E4"],
+        scenario("lab2a_27_single_server", 1, "§5.2", &["E4"],
             "In a single-server cluster, the server is a quorum by itself: it becomes leader within 5 s and remains \
              leader.", alone),
-        scenario("lab2a_28_far_apart", 0, "§5.6", &["E4"],
+        scenario("lab2a_28_slow_network", 0, "§5.6", &["E4"],
             "The leader does not change even if replies take longer than the heartbeat interval.", far_apart),
-        scenario("lab2a_22_lossy_network", 1, "§5.1", &["E3", "E4", "E6"],
+        scenario("lab2a_22_lossy_network", 0, "§5.1", &["E3", "E4", "E6"],
             "Five servers elect leaders despite disconnections on a network that loses, duplicates and reorders \
              messages.", lossy_network),
     ]
@@ -118,7 +118,7 @@ fn first_leader(seed: u64) -> Run {
 
 fn far_apart(seed: u64) -> Run {
     let link = Link { delay_ns: 30_000_000..=40_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..Setup::elections("lab2a_28_far_apart", 3) }, async |cluster| {
+    simulate(seed, Setup { link, ..Setup::elections("lab2a_28_slow_network", 3) }, async |cluster| {
         let all = cluster.all();
         let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&all, elected, 5_000).await
@@ -126,7 +126,7 @@ fn far_apart(seed: u64) -> Run {
 }
 
 fn alone(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_27_alone", 1), async |cluster| {
+    simulate(seed, Setup::elections("lab2a_27_single_server", 1), async |cluster| {
         let all = cluster.all();
         let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&all, elected, 2_000).await
@@ -134,7 +134,7 @@ fn alone(seed: u64) -> Run {
 }
 
 fn leader_cut(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_12_leader_cut", 3), async |cluster| {
+    simulate(seed, Setup::elections("lab2a_12_leader_disconnected", 3), async |cluster| {
         let all = cluster.all();
         let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
@@ -161,7 +161,7 @@ fn leader_cut(seed: u64) -> Run {
 }
 
 fn many_cuts(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_13_many_cuts", 7), async |cluster| {
+    simulate(seed, Setup::elections("lab2a_13_many_disconnections", 7), async |cluster| {
         let all = cluster.all();
         let mut chance = cluster.sim.stream("cuts");
         cluster.await_leader(&all, MAX_ELECTION_MS).await?;
@@ -304,7 +304,7 @@ fn deaf_disruptor(seed: u64) -> Run {
 }
 
 fn half_cut(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_20_half_cut", 5), async |cluster| {
+    simulate(seed, Setup::elections("lab2a_20_one_link_down", 5), async |cluster| {
         let all = cluster.all();
         let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let cut = cluster.others(&[elected.0])[0];
@@ -321,7 +321,7 @@ fn half_cut(seed: u64) -> Run {
 /// With three servers, the leader and one other server form a quorum, so a leader that granted pre-votes to a
 /// challenger could be deposed.
 fn returning(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_25_returning", 3), async |cluster| {
+    simulate(seed, Setup::elections("lab2a_25_followers_rejoin", 3), async |cluster| {
         let all = cluster.all();
         let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let mut chance = cluster.sim.stream("returns");
@@ -338,7 +338,7 @@ fn returning(seed: u64) -> Run {
 }
 
 fn halves(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_26_halves", 4), async |cluster| {
+    simulate(seed, Setup::elections("lab2a_26_even_split", 4), async |cluster| {
         let all = cluster.all();
         for _ in 0..5 {
             let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
@@ -362,7 +362,7 @@ fn raw_disruptor(seed: u64) -> Run {
             snap: None,
             log: Log::of(vec![entry.clone(), entry]),
         },
-        ..Setup::elections("lab2a_21_raw_disruptor", 5)
+        ..Setup::elections("lab2a_21_outdated_candidate", 5)
     };
     simulate(seed, setup, async move |cluster| {
         let (first, term) = cluster.await_leader(&cluster.real_servers(), MAX_ELECTION_MS).await?;

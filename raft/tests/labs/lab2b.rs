@@ -28,7 +28,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              with all entries after it."),
         script!("lab2b", "lab2b_03_last_new_entry", "last_new_entry", 1, "Figure 2", &["L2", "L4"],
             "A follower commits only entries that are known to match its leader's."),
-        script!("lab2b", "lab2b_04_own_append", "own_append", 1, "§5.3", &["L3"],
+        script!("lab2b", "lab2b_04_majority_commits", "own_append", 1, "§5.3", &["L3"],
             "A command is committed once it is replicated on three of five servers; a client that proposes a \
              command is told either its index or the current leader."),
         script!("lab2b", "lab2b_05_figure8", "figure8", 1, "§5.4.2", &["L3", "L5"],
@@ -41,9 +41,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2b", "lab2b_16_figure8_three", "figure8_three", 1, "§5.4.2", &["L3", "L11"],
             "Figure 8 with three servers: an entry from an earlier term reaches a majority but is not committed, so \
              it can be overwritten."),
-        scenario("lab2b_01_agree", 2, "§5.3", &["L2", "L3", "L4", "L5", "L7", "L8"],
+        scenario("lab2b_01_agree", 1, "§5.3", &["L2", "L3", "L4", "L5", "L7", "L8"],
             "Ten commands are delivered to all three servers in order.", agree),
-        scenario("lab2b_06_bytes", 1, "§5.3", &["L3", "L5"],
+        scenario("lab2b_06_network_traffic", 1, "§5.3", &["L3", "L5"],
             "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.", bytes),
         scenario("lab2b_07_followers_fail", 1, "§5.3", &["L3", "L4"],
             "Followers are disconnected one after another: two of three servers can deliver commands, but one alone \
@@ -58,9 +58,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              next command is delivered.", no_quorum),
         scenario("lab2b_11_concurrent", 1, "§5.3", &["L3", "L8"],
             "Five commands proposed concurrently in one term are all delivered.", concurrent),
-        scenario("lab2b_12_orphans", 2, "§5.3", &["L5", "L11"],
+        scenario("lab2b_12_uncommitted_entries_discarded", 1, "§5.3", &["L5", "L11"],
             "A disconnected leader accepts three commands, which are discarded after it rejoins.", orphans),
-        scenario("lab2b_13_backup", 2, "§5.3", &["L5", "L6", "L11"],
+        scenario("lab2b_13_fast_backtracking", 2, "§5.3", &["L5", "L6", "L11"],
             "Five servers with long conflicting logs converge quickly.", backup),
         scenario("lab2b_19_unknown_term", 1, "§5.3", &["L5", "L11"],
             "A follower catches up quickly even though it has fifty entries from a term that is not in the leader's \
@@ -74,13 +74,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
             "On a network that reorders messages, every command is delivered to all servers, even if no \
              other command follows.", last_command),
-        scenario("lab2b_23_halves", 1, "§5.3", &["L3", "L5"],
+        scenario("lab2b_23_even_split", 1, "§5.3", &["L3", "L5"],
             "When four servers are split into two halves, neither half commits a command; when the partition heals, \
              commits resume.", halves),
-        explored!("lab2b", "lab2b_17_every_order", "log", 0, "Figure 3",
+        explored!("lab2b", "lab2b_17_all_message_orders", "log", 0, "Figure 3",
             "With two servers and one command, logs match and committed entries are preserved, regardless of \
              message order, loss, delay or duplication."),
-        explored!("lab2b", "lab2b_18_old_entries", "old-entries", 0, "§5.4.2",
+        explored!("lab2b", "lab2b_18_election_restriction", "old-entries", 0, "§5.4.2",
             "With three elections and one entry per message, a server that is missing a committed entry cannot be \
              elected, regardless of message order."),
     ];
@@ -98,7 +98,7 @@ fn agree(seed: u64) -> Run {
 }
 
 fn bytes(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_06_bytes", 3), async |cluster| {
+    simulate(seed, Setup::new("lab2b_06_network_traffic", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
         // If a command reaches the followers only with the next one, `agree` proposes it twice, which doubles the bytes.
@@ -221,7 +221,7 @@ fn no_quorum(seed: u64) -> Run {
 }
 
 fn halves(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_23_halves", 4), async |cluster| {
+    simulate(seed, Setup::new("lab2b_23_even_split", 4), async |cluster| {
         let all = cluster.all();
         for round in 0..5 {
             cluster.agree(format!("all {round}").as_bytes(), &all).await?;
@@ -284,7 +284,7 @@ fn concurrent(seed: u64) -> Run {
 }
 
 fn orphans(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_12_orphans", 3), async |cluster| {
+    simulate(seed, Setup::new("lab2b_12_uncommitted_entries_discarded", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
         let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;

@@ -29,9 +29,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2c_04_crash_all", 2, "§5.6", &["D1", "L9", "E1"],
             "All servers crash and restart together, and then leaders and followers crash and restart one at a \
              time: no delivered command is lost.", true, crash_all),
-        scenario("lab2c_05_rotating", 2, "§5.6", &["D1", "L6", "L9"],
+        scenario("lab2c_05_rolling_restarts", 2, "§5.6", &["D1", "L6", "L9"],
             "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rotating),
-        scenario("lab2c_06_laggard", 2, "§5.6", &["D1", "L9"],
+        scenario("lab2c_06_lagging_follower", 2, "§5.6", &["D1", "L9"],
             "The leader and a follower crash while the third server lags behind: that server and the restarted \
              follower keep the cluster running.", true, laggard),
         scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
@@ -39,19 +39,19 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
             "Leaders are repeatedly disconnected soon after they accept a command, on a network that loses and \
              reorders messages: delivered commands never change.", true, figure8_unreliable),
-        scenario("lab2c_09_churn", 2, "§5.6", &["D1", "L9"],
+        scenario("lab2c_09_churn", 1, "§5.6", &["D1", "L9"],
             "Clients propose commands while servers crash, restart and are disconnected: every command that \
              a client saw delivered is in all logs.", true, churn),
-        scenario("lab2c_10_churn_unreliable", 2, "§5.6", &["D1", "L9"],
+        scenario("lab2c_10_churn_unreliable", 1, "§5.6", &["D1", "L9"],
             "Clients propose commands while servers crash, restart and are disconnected, on a network that \
              loses and reorders messages: every command that a client saw delivered is in all logs.", true, churn_unreliable),
         scenario("lab2c_11_crash_points", 3, "Figure 2", &["L9", "D1"],
             "A short run is repeated with a crash after each write and each sync: the server always \
              recovers, and nothing is lost.", false, crash_points),
-        explored!("lab2c", "lab2c_12_every_vote", "votes", 1, "Figure 2",
+        explored!("lab2c", "lab2c_12_all_crashes_in_elections", "votes", 1, "Figure 2",
             "With two elections and a crash after any write, no message depends on data that its sender could lose, \
              regardless of event order."),
-        explored!("lab2c", "lab2c_13_every_write", "disks", 1, "Figure 2",
+        explored!("lab2c", "lab2c_13_all_crashes_in_replication", "disks", 1, "Figure 2",
             "With one command and a crash after any write, committed entries are durable on a majority, regardless \
              of the order of messages and syncs."),
     ]
@@ -84,7 +84,7 @@ fn crash_all(seed: u64) -> Run {
 }
 
 fn rotating(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_05_rotating", 5), async |cluster| {
+    simulate(seed, durable_setup("lab2c_05_rolling_restarts", 5), async |cluster| {
         let all = cluster.all();
         for round in 0..5usize {
             cluster.agree(format!("all {round}").as_bytes(), &all).await?;
@@ -109,7 +109,7 @@ fn rotating(seed: u64) -> Run {
 }
 
 fn laggard(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_06_laggard", 3), async |cluster| {
+    simulate(seed, durable_setup("lab2c_06_lagging_follower", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
         let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;

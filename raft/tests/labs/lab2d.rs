@@ -24,13 +24,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part: "lab2d", sentence, source, points, rules, seeded: true, run }
     };
     vec![
-        script!("lab2d", "lab2d_01_snapshot_suffix", "snapshot_suffix", 3, "Figure 13", &["L10", "D1"],
+        script!("lab2d", "lab2d_01_snapshot_suffix", "snapshot_suffix", 2, "Figure 13", &["L10", "D1"],
             "Installing a snapshot preserves the log entries after it; a duplicate or late snapshot changes nothing."),
         script!("lab2d", "lab2d_02_snapshot_chunks", "snapshot_chunks", 2, "Figure 13", &["L10"],
             "A snapshot is received in chunks, some duplicated and some out of order."),
-        scenario("lab2d_03_trimmed", 2, "§7", &["L10", "L12"],
+        scenario("lab2d_03_log_is_compacted", 2, "§7", &["L10", "L12"],
             "With a snapshot every ten commands, the log, term and vote take up less than 2,000 bytes on disk.", trimmed),
-        scenario("lab2d_04_install", 3, "§7", &["L10", "L12"],
+        scenario("lab2d_04_install", 2, "§7", &["L10", "L12"],
             "A disconnected follower that needs compacted log entries receives the snapshot, and no snapshot is \
              sent unnecessarily.", install),
         scenario("lab2d_05_install_unreliable", 2, "§7", &["L10", "L12"],
@@ -43,12 +43,12 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              receives the snapshot after it restarts.", install_crash_unreliable),
         scenario("lab2d_08_crash_all", 3, "§7", &["L9", "L10", "L12"],
             "All servers crash and restart five times: the state delivered to a service never regresses.", crash_all),
-        explored!("lab2d", "lab2d_09_every_order", "snapshots", 0, "Figure 13",
+        explored!("lab2d", "lab2d_09_all_message_orders", "snapshots", 0, "Figure 13",
             "A follower has entries beyond the leader's snapshot: installing the snapshot removes none of them, \
              regardless of message order."),
         script!("lab2d", "lab2d_10_leaders_snapshot", "leaders_snapshot", 1, "Figure 13", &["L10", "E8"],
             "A leader with a compacted log sends its snapshot only once, and only while it is the leader."),
-        script!("lab2d", "lab2d_11_cut_log", "cut_log", 1, "§7", &["E7", "L5"],
+        script!("lab2d", "lab2d_11_compacted_log_compared", "cut_log", 1, "§7", &["E7", "L5"],
             "The entries that a snapshot covers still count when logs are compared, both for votes and for \
              new entries."),
         scenario("lab2d_12_conflicts", 2, "§7", &["L5", "L10"],
@@ -56,10 +56,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              logs eventually converge.", conflicts),
         script!("lab2d", "lab2d_13_restarted_leader", "restarted_leader", 1, "§7", &["L10", "D1"],
             "A restarted leader sends its on-disk snapshot to followers."),
-        script!("lab2d", "lab2d_14_cut_short", "cut_short", 0, "§7", &["L10", "L9"],
+        script!("lab2d", "lab2d_14_crash_before_compaction", "cut_short", 0, "§7", &["L10", "L9"],
             "A server that crashes after writing a snapshot and before compacting its log recovers from the \
              snapshot."),
-        scenario("lab2d_15_long_unreliable", 0, "§7", &["L10"],
+        scenario("lab2d_15_large_snapshot_unreliable", 0, "§7", &["L10"],
             "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have arrived \
              are not sent again. A late chunk of an older snapshot does not stall a transfer.", long_unreliable),
     ]
@@ -70,7 +70,7 @@ fn snapshot_setup(name: &'static str) -> Setup {
 }
 
 fn trimmed(seed: u64) -> Run {
-    simulate(seed, snapshot_setup("lab2d_03_trimmed"), async |cluster| {
+    simulate(seed, snapshot_setup("lab2d_03_log_is_compacted"), async |cluster| {
         let all = cluster.all();
         for round in 0..10 {
             burst(&cluster, &format!("r{round} "), 15, &all).await?;
@@ -150,7 +150,7 @@ fn install_unreliable(seed: u64) -> Run {
 const MAX_SNAPSHOT_TRANSFER_S: u64 = 60;
 
 fn long_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_long_unreliable") };
+    let setup = Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_large_snapshot_unreliable") };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;

@@ -28,11 +28,11 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part: "lab4a", sentence, source, points, rules, seeded: true, run }
     };
     vec![
-        scenario("lab4a_01_join", 5, "§6, thesis §4.2.1", &["M1", "M2", "M3", "M4"],
+        scenario("lab4a_01_join", 4, "§6, thesis §4.2.1", &["M1", "M2", "M3", "M4"],
             "A fourth server joins: first as a learner, then as a voter.", join),
         scenario("lab4a_02_remove", 3, "§6", &["M1", "M2", "M3"],
             "A removed follower keeps running for 10 s without disrupting the cluster.", remove),
-        scenario("lab4a_03_replace", 4, "§6", &["M1", "M2", "M3", "M4"],
+        scenario("lab4a_03_replace", 3, "§6", &["M1", "M2", "M3", "M4"],
             "Two of three servers are replaced in one change while clients propose commands.", replace),
         scenario("lab4a_04_leader_leaves", 3, "§6, thesis §4.2.2", &["M1", "M3"],
             "The leader removes itself: it leads until the change is committed, and another server becomes \
@@ -46,41 +46,41 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_07_transfer", 4, "thesis §3.10", &["E4"],
             "The leader transfers leadership to each server in turn, without waiting for an election \
              timeout and without losing a command.", transfer),
-        scenario("lab4a_08_transfer_to_laggard", 3, "thesis §3.10", &["E4"],
+        scenario("lab4a_08_transfer_to_unreachable", 3, "thesis §3.10", &["E4"],
             "A leadership transfer to an unreachable server fails: the old leader remains the leader and \
              delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfer_to_laggard),
-        scenario("lab4a_09_leader_cut", 5, "§6", &["M1", "M2", "M3"],
+        scenario("lab4a_09_leader_disconnected", 4, "§6", &["M1", "M2", "M3"],
             "The leader is disconnected at each step of a membership change: the next leader completes or \
              reverts the change.", leader_cut),
         scenario("lab4a_10_crash", 4, "§6", &["M1", "M3", "L9"],
             "All servers crash during a membership change, after snapshots have replaced log entries: they recover \
              the membership from disk.", crash),
-        scenario("lab4a_11_even_sets", 3, "§6", &["M1", "M2"],
+        scenario("lab4a_11_even_cluster_sizes", 3, "§6", &["M1", "M2"],
             "A cluster shrinks from four servers to two and grows to four again: half of the servers are \
              never a majority.", even_sets),
-        scenario("lab4a_12_under_load", 5, "§6", &["M1", "M2", "M3", "M4"],
+        scenario("lab4a_12_under_load", 3, "§6", &["M1", "M2", "M3", "M4"],
             "A cluster grows from three to five servers and shrinks again, ten times, on a lossy network \
              while clients propose commands: nothing is lost.", under_load),
-        scenario("lab4a_13_refused", 3, "§6, thesis §3.10", &["M1"],
+        scenario("lab4a_13_invalid_requests", 3, "§6, thesis §3.10", &["M1"],
             "A follower immediately refuses a membership change, and a leader immediately refuses to \
              transfer leadership to a server that is not a voter.", requests::refused),
-        scenario("lab4a_14_to_anybody", 3, "thesis §3.10", &["E4"],
+        scenario("lab4a_14_transfer_to_any", 3, "thesis §3.10", &["E4"],
             "A leader picks its own successor for a leadership transfer while one follower is down: it chooses the \
              follower that is running. Commands that waited for a failed transfer survive a crash.", requests::to_anybody),
-        scenario("lab4a_15_repeated", 3, "thesis §3.10", &["E4"],
+        scenario("lab4a_15_duplicate_messages", 3, "thesis §3.10", &["E4"],
             "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
              stable leader.", requests::repeated),
-        scenario("lab4a_16_one_of_two", 2, "thesis §4.2.1", &["M1"],
+        scenario("lab4a_16_one_new_server_down", 2, "thesis §4.2.1", &["M1"],
             "Two servers are added while clients propose commands, but one of them is down: the leader gives up on \
              it, even though the other is running.", requests::one_of_two),
-        scenario("lab4a_17_far_away", 3, "thesis §4.2.1", &["M1", "M3", "M4"],
+        scenario("lab4a_17_slow_new_servers", 3, "thesis §4.2.1", &["M1", "M3", "M4"],
             "Two of three servers are replaced by two servers on slow links, while clients propose commands.", requests::far_away),
         scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
             "A learner receives the log but neither votes nor leads, even while other servers join and leave.", requests::learner),
         scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
             "After a membership change, only the new voters can confirm leadership for reads. During one, the old \
              voters are needed too.", requests::reads),
-        scenario("lab4a_20_last_one", 1, "§6", &["M1", "M3"],
+        scenario("lab4a_20_shrink_to_one", 1, "§6", &["M1", "M3"],
             "A cluster shrinks from three servers to one, which restarts alone and becomes leader; then the others \
              rejoin.", requests::last_one),
         scenario("lab4a_21_new_leaders", 1, "thesis §3.10", &["M1", "E4"],
@@ -89,21 +89,21 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
             "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes down during the \
              transfer, but not merely because the transfer is slow.", joining::long_snapshot),
-        scenario("lab4a_23_cut_off_changing", 1, "§6", &["M1"],
+        scenario("lab4a_23_reelected_during_change", 1, "§6", &["M1"],
             "A leader with unreplicated entries is disconnected during a membership change and is later re-elected.", joining::cut_off_changing),
-        scenario("lab4a_24_leaves_unheard", 1, "§6, thesis §4.2.2", &["M1", "M3"],
+        scenario("lab4a_24_leader_leaves_lossy", 1, "§6, thesis §4.2.2", &["M1", "M3"],
             "Leaders remove themselves on a network that loses messages: none of them remains leader.", joining::leaves_unheard),
-        scenario("lab4a_25_never_quick", 1, "thesis §4.2.1", &["M1"],
+        scenario("lab4a_25_very_slow_new_server", 1, "thesis §4.2.1", &["M1"],
             "A new server's replies take longer than an election timeout: either it joins or the leader gives up on \
              it, and the leader reports the outcome.", joining::never_quick),
-        script!("lab4a", "lab4a_26_old_handover", "old_handover", 1, "thesis §3.10", &["E1"],
+        script!("lab4a", "lab4a_26_stale_timeout_now", "old_handover", 1, "thesis §3.10", &["E1"],
             "A stale or duplicate TimeoutNow message does not start another election."),
-        scenario("lab4a_27_both_at_once", 0, "§6, thesis §3.10", &["M1"],
+        scenario("lab4a_27_join_during_transfer", 0, "§6, thesis §3.10", &["M1"],
             "A server joins while the leader is asked to transfer leadership to a server that is down: the \
              cluster remains available.", joining::both_at_once),
         scenario("lab4a_28_learner_stays", 0, "§6", &["M1"],
             "The leader is disconnected while a server joins: an existing learner remains a learner.", joining::learner_stays),
-        script!("lab4a", "lab4a_29_no_vote", "no_vote", 0, "§6", &[],
+        script!("lab4a", "lab4a_29_timeout_now_to_learner", "no_vote", 0, "§6", &[],
             "A non-voter receives TimeoutNow: it remains a follower."),
     ]
 }
@@ -278,7 +278,7 @@ fn transfer(seed: u64) -> Run {
 }
 
 fn transfer_to_laggard(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_08_transfer_to_laggard", 3, 3), async |cluster| {
+    simulate(seed, membership_setup("lab4a_08_transfer_to_unreachable", 3, 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
         let (leader, term) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
@@ -328,7 +328,7 @@ fn transfer_to_laggard(seed: u64) -> Run {
 }
 
 fn leader_cut(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_09_leader_cut", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_09_leader_disconnected", 3, 5), async |cluster| {
         let mut now: Vec<Server> = voters(1..=3);
         // Each step of a change takes a few milliseconds.
         for after_ms in [1, 3, 5, 7, 9, 12, 16, 20] {
@@ -389,7 +389,7 @@ fn crash(seed: u64) -> Run {
 }
 
 fn even_sets(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_11_even_sets", 4, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_11_even_cluster_sizes", 4, 4), async |cluster| {
         let (all, two) = (cluster.all(), voters(1..=2));
         cluster.agree(b"before", &all).await?;
         cluster.change(&all, voters_only(1..=2)).await?;

@@ -36,6 +36,8 @@ pub struct Setup {
     pub max_chunk: usize,
     /// The number of commands after which the service takes a snapshot; 0 disables snapshots.
     pub snapshot_every: u64,
+    /// How many more commands each server waits than the one before it.
+    pub snapshot_skew: u64,
 }
 
 impl Setup {
@@ -62,6 +64,7 @@ impl Setup {
             max_entries: 256,
             max_chunk: 512,
             snapshot_every: 0,
+            snapshot_skew: 0,
         }
     }
 

@@ -46,6 +46,20 @@ fn every_operation() -> Script {
     executed(&by(1).chain(by(2)).collect::<Vec<_>>())
 }
 
+/// A client gives up on a put, which arrives after the client's next operation, a get.
+fn abandoned(outcome: KvOutcome, then: &str) -> Script {
+    let mut script = Script::clerk();
+    script.invoke(op(1, 1), &put("x", "a")).back(op(1, 1), KvOutcome::Unknown {}).invoke(op(1, 2), &get("x"));
+    script.executes(1, (1, 102), op(1, 2), &get("x"), value("")).executes(
+        1,
+        (2, 101),
+        op(1, 1),
+        &put("x", "a"),
+        outcome,
+    );
+    script.invoke(op(1, 3), &get("x")).executes(1, (3, 103), op(1, 3), &get("x"), value(then)).closed()
+}
+
 #[rustfmt::skip]
 fn results() -> Cases {
     Cases::of("K5")
@@ -128,6 +142,8 @@ fn results() -> Cases {
              then returned not swapped instead of swapped.",
             &["s1#2 c1/1 is first executed", "s1#3 in between: `put x = \"b\"` from the same client",
                 "s1#4 c1/1 is executed again", "s1#5 executed"])
+        .pass("an abandoned write is executed after a later get", abandoned(done(), "a"), 3)
+        .pass("an abandoned write is skipped after a later get", abandoned(KvOutcome::Unknown {}, ""), 3)
         .pass("two servers, every operation, retries and a repeated get", every_operation(), 26)
 }
 

@@ -247,6 +247,13 @@ fn learners_catch_up() -> Cases {
             "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
              had been committed before it became a learner.",
             &["s1#25 entry 3: s4 becomes a voter"])
+        .vacuous("a voter's demotion is undone", {
+            let mut script = begin();
+            replicate_and_commit(&mut script, 1, &[FIRST]);
+            script.configure(1, SECOND, &[1, 2], &[1, 2, 3], &[3]).replicate(1, 2, 1, (1, 1), &[SECOND]);
+            script.act(2, Event::ConfigChange { voters: vec![s(1), s(2)], voters_outgoing: vec![s(1), s(2), s(3)], learners: vec![s(3)] });
+            script.commit(1, 1, &[SECOND]).configure(1, THIRD, &[1, 2, 3], &[], &[]).end()
+        })
         .pass("the learner has caught up", promote(taught()), 1)
         .pass("the learner has caught up for the second time", twice(true), 1)
         .pass("the server had all entries before it became a learner", knows_before(&[]), 1)

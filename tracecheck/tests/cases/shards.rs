@@ -1,7 +1,7 @@
 //! Test cases for rules G1 to G6.
 
 use super::Cases;
-use crate::script::{Script, absent, append, cas, done, frozen, op, s, served, swapped};
+use crate::script::{Script, absent, append, c, cas, done, frozen, op, s, served, swapped};
 use tracecheck::schema::{Event, KvCall, KvOutcome, Node};
 
 const INCOMPLETE: &str = "the trace is incomplete";
@@ -125,6 +125,12 @@ fn deletion() -> Cases {
             settled(&mut kept()),
             "g1 still holds shard 3, which belongs to g2 in the completed configuration 2.",
             &["s11#4 never deleted", "run#3 the time is up"],
+        )
+        .fail(
+            "the command to delete it is sent only once",
+            settled(kept().tell(c(9), Event::ShardSend { to: s(11).into(), shard: 3, what: "Delete".to_owned() })),
+            "c9 got no reply to its `Delete` for shard 3 and did not send it again, so g1 still holds the shard.",
+            &["c9#1 never answered", "run#3 the time is up"],
         )
         .fail(
             "the old copy comes back",

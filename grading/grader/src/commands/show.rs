@@ -108,6 +108,7 @@ pub fn student(store: &Store, name: &str) -> Result<Student, CliError> {
 
 /// Finds the result of a test by its name or a prefix of it.
 fn find<'a>(student: &'a Student, asked: &str) -> Result<&'a TestResult, CliError> {
+    let asked = scenario::current_name(asked);
     let begin_so: Vec<&TestResult> =
         student.results().filter(|result| result.test.starts_with(asked)).collect();
     let whole = begin_so.iter().find(|result| result.test == asked);

@@ -85,10 +85,16 @@ pub struct Ceiling {
     pub test: String,
 }
 
+/// Reads the name of a test, which may have been renamed since it was stored.
+fn current_name<'de, D: serde::Deserializer<'de>>(stored: D) -> Result<String, D::Error> {
+    Ok(scenario::current_name(&String::deserialize(stored)?).to_owned())
+}
+
 /// The result of one test.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TestResult {
     /// The name of the test.
+    #[serde(deserialize_with = "current_name")]
     pub test: String,
     /// The points for passing.
     pub worth: f64,

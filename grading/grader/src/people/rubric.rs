@@ -24,19 +24,32 @@
 use super::LateRule;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
+use scenario::current_name;
 use scenario::line::Listed;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Tests may have been renamed since a rubric was stored.
+fn current_points<'de, D: Deserializer<'de>>(stored: D) -> Result<BTreeMap<String, f64>, D::Error> {
+    let points = BTreeMap::<String, f64>::deserialize(stored)?;
+    Ok(points.iter().map(|(name, points)| (current_name(name).to_owned(), *points)).collect())
+}
+
+fn current_names<'de, D: Deserializer<'de>>(stored: D) -> Result<BTreeSet<String>, D::Error> {
+    Ok(Vec::<String>::deserialize(stored)?.iter().map(|name| current_name(name).to_owned()).collect())
+}
 
 /// A course's grading rules. Unspecified settings keep their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rubric {
     /// The points for each test, by name. Points set for whole parts have already been distributed over their tests.
+    #[serde(deserialize_with = "current_points")]
     pub points: BTreeMap<String, f64>,
     /// The number of runs per test.
     pub seeds: Option<u64>,
     /// The tests whose results students do not see.
+    #[serde(deserialize_with = "current_names")]
     pub hidden: BTreeSet<String>,
     /// How many seconds a program may run without producing a result.
     pub seconds: Option<u64>,

@@ -238,8 +238,11 @@ impl<'a> Names<'a> {
 
     /// Returns all tests of a lab or a part, or the test with this name.
     fn tests(&self, name: &str, place: Option<Range<usize>>) -> ParseResult<Vec<&'a Listed>> {
-        let found: Vec<&Listed> =
-            self.tests.iter().filter(|test| is_in(&test.part, name) || test.name == name).collect();
+        let found: Vec<&Listed> = self
+            .tests
+            .iter()
+            .filter(|test| is_in(&test.part, name) || test.name == scenario::current_name(name))
+            .collect();
         if found.is_empty() {
             let names = self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
             return Err(unknown_name("part or test", name, &names.collect::<Vec<_>>(), place));

@@ -18,7 +18,7 @@ impl<'a> OriginalTests<'a> {
                 result.results.iter().map(|one| (one.test.as_str(), one.worth)).collect();
             let first = began.0.entry(part).or_insert_with(|| tests.clone());
             // Earlier kits could grade students in the same class with different sets of tests. Tests are only ever
-            // added, so the shortest list is the original one.
+            // added or renamed, so the shortest list is the original one.
             if tests.len() < first.len() {
                 *first = tests;
             }

@@ -2,16 +2,16 @@
 
 use super::clients::{Clients, SETTLE_MS};
 use crate::check::ok;
+use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
 use adversary::{Adversary, Dice, MAX_LATE_MS, Target};
 use futures::future::{try_join, try_join3};
 use kvclient::protocol::{KvCall, SERVICE};
-use labrpc_sim::Link;
-use crate::client::Client;
 use kvserver::Limits;
 use labrpc::schema::{Action, Node, Server};
+use labrpc_sim::Link;
 use monitors::kv::{self, Conduct};
 use scenario::{Run, ScenarioResult, list, unmet};
 use std::cell::{Cell, RefCell};
@@ -39,7 +39,12 @@ struct Game {
 pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
     let dice = Dice::new(seed, name);
     let log_bytes = has_snapshots.then(|| dice.pick(&[300, 1_000]));
-    let limits = Limits { log_bytes, waiting: dice.pick(&[1, 2, 1_000, 1_000]), no_quorum: Duration::from_millis(if seed % 4 == 1 { 500 } else { 3_000 }), ..Limits::default() };
+    let limits = Limits {
+        log_bytes,
+        waiting: dice.pick(&[1, 2, 1_000, 1_000]),
+        no_quorum: Duration::from_millis(if seed % 4 == 1 { 500 } else { 3_000 }),
+        ..Limits::default()
+    };
     let setup = Setup {
         limits,
         max_chunk: dice.pick(&[200, 65_536]),
@@ -62,12 +67,28 @@ pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
         let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
         let adversary = Adversary::new(
             &cluster.sim,
-            Target { groups: vec![cluster.all()], milestones, election: Some(Action::CoordElected), restart, repeats },
+            Target {
+                groups: vec![cluster.all()],
+                milestones,
+                election: Some(Action::CoordElected),
+                restart,
+                repeats,
+            },
         );
-        let conduct = Rc::new(RefCell::new(Conduct::new(kv::Limits { waiting: limits.waiting, no_quorum: limits.no_quorum })));
+        let conduct = Rc::new(RefCell::new(Conduct::new(kv::Limits {
+            waiting: limits.waiting,
+            no_quorum: limits.no_quorum,
+        })));
         let monitor = conduct.clone();
         adversary.monitor(Box::new(move |record| monitor.borrow_mut().observe(record)));
-        let clients = Clients::new(&cluster.sim, &adversary, dice, &cluster.counts.unanswered, repeats, &cluster.clients);
+        let clients = Clients::new(
+            &cluster.sim,
+            &adversary,
+            dice,
+            &cluster.counts.unanswered,
+            repeats,
+            &cluster.clients,
+        );
         adversary
             .clone()
             .supervise(Box::pin(Game { cluster, adversary, clients, conduct, limits, repeats }.play()))
@@ -78,7 +99,7 @@ pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
 impl Game {
     async fn play(self) -> ScenarioResult {
         self.cluster.await_ready().await?;
-        for _ in 0..std::env::var("ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(4) {
+        for _ in 0..if self.limits.log_bytes.is_some() { 5 } else { 8 } {
             let work = self.clients.start(&self.cluster.all(), true);
             self.adversary.attack();
             self.send_single_requests(self.clients.dice.draw(3_000..=7_000)).await;
@@ -149,7 +170,10 @@ impl Game {
                 if !is_needed || (cluster.sim.now() - began).as_millis() > MAX_READ_MS {
                     break;
                 }
-                self.send_once(coordinator, KvCall::Put { key: format!("k{}", count % 3), value: format!("{count:<60}") });
+                self.send_once(
+                    coordinator,
+                    KvCall::Put { key: format!("k{}", count % 3), value: format!("{count:<60}") },
+                );
                 self.adversary.wait_ms(9).await;
                 self.check_logs()?;
             }
@@ -158,7 +182,9 @@ impl Game {
             }
             Err(unmet(
                 DESIGN,
-                format!("While writes kept arriving every 9 ms, {coordinator} did not answer two gets within {MAX_READ_MS} ms."),
+                format!(
+                    "While writes kept arriving every 9 ms, {coordinator} did not answer two gets within {MAX_READ_MS} ms."
+                ),
                 "A get should need only one round of heartbeats, whatever other requests arrive.",
                 cluster.witnesses(&[coordinator]),
             ))
@@ -224,14 +250,22 @@ impl Game {
     /// Checks that the requests that wait at these servers are answered soon after they agree on a coordinator.
     async fn check_answers(&self, servers: &[Server]) -> ScenarioResult {
         let coordinator = self.cluster.await_coordinator(servers).await?;
-        let (agreed_ns, term) = (self.cluster.sim.now().as_nanos() as u64, || self.cluster.server(coordinator).map(|server| server.raft().get_state()));
+        let (agreed_ns, term) = (self.cluster.sim.now().as_nanos() as u64, || {
+            self.cluster.server(coordinator).map(|server| server.raft().get_state())
+        });
         let before = term();
-        let oldest = || servers.iter().find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, agreed_ns)?)));
+        let oldest = || {
+            servers
+                .iter()
+                .find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, agreed_ns)?)))
+        };
         self.adversary.wait_until(2 * MAX_LATE_MS + 300, &|| oldest().is_none()).await;
         let Some((server, (op, witness))) = oldest().filter(|_| term() == before) else { return Ok(()) };
         Err(unmet(
             DESIGN,
-            format!("{server} has known for over a second that {coordinator} is the coordinator, but has not answered {op}."),
+            format!(
+                "{server} has known for over a second that {coordinator} is the coordinator, but has not answered {op}."
+            ),
             "When the coordinator changes, it should stop waiting for the old one, even if that is itself, and send the request \
              to the new one.",
             vec![witness],
@@ -245,8 +279,12 @@ impl Game {
         let (work, others) = (self.clients.start(&all, false), cluster.others(&[old]));
         self.adversary.sleep_ms(100).await;
         self.adversary.disable(&[old]);
+        self.send_once(old, KvCall::Put { key: "late".to_owned(), value: "1".to_owned() });
+        self.send_once(old, KvCall::Get { key: "late".to_owned() });
         self.check_answers(&others).await?;
         self.adversary.heal();
+        self.check_answers(&all).await?;
+        self.adversary.await_tasks(SETTLE_MS).await?;
         work.finish(SETTLE_MS).await
     }
 
@@ -278,8 +316,7 @@ impl Game {
                 cluster.witnesses(&all),
             ))
         };
-        let (result, ()) =
-            try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
+        let (result, ()) = try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
         ok("put a outage", result)?;
         let avoided = || {
             self.conduct

@@ -11,7 +11,7 @@ use scenario::{Run, unmet};
 use std::time::Duration;
 
 pub(super) fn others_write(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_09_others_write", 1), async |lone| {
+    simulate_lone(seed, Setup::new("lab1_09_retry_after_other_write", 1), async |lone| {
         let mut one = lone.client(Patience::default());
         let mut other = lone.client(Patience::default());
         ok("put a 1", one.put("a", "1").await)?;
@@ -51,7 +51,7 @@ const MAX_REQUESTS: u64 = 1_000;
 const PUTS: usize = 10;
 
 pub(super) fn refused(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_10_refused", 1), async |lone| {
+    simulate_lone(seed, Setup::new("lab1_10_server_refuses", 1), async |lone| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = lone.client(patience);
         ok("get a", client.get("a").await)?;

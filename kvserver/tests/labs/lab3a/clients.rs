@@ -110,7 +110,7 @@ async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
 const MAX_GET_MS: u128 = 2_500;
 
 pub(super) fn passed_over(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_24_passed_over", 5), async |cluster| {
+    simulate(seed, Setup::new("lab3a_24_unavailable_server_skipped", 5), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let cut = cluster.others(&[coordinator])[0];

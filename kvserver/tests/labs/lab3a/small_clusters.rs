@@ -25,7 +25,7 @@ const MAX_ANNOUNCEMENTS_WITH_COORDINATOR: u64 = 20;
 const MAX_RESPONSE_MS: u64 = 100;
 
 pub(super) fn alone(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_29_alone", 1), async |cluster| {
+    simulate(seed, Setup::new("lab3a_29_single_server", 1), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let mut client = cluster.client(all[0]);
@@ -73,7 +73,7 @@ pub(super) async fn check_read_latency(cluster: &Cluster, client: &mut Client) -
 }
 
 pub(super) fn waits_for_others(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_30_waits", 3), async |cluster| {
+    simulate(seed, Setup::new("lab3a_30_server_starts_first", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let first = all[0];
@@ -123,7 +123,7 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
 }
 
 pub(super) fn read_anywhere(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_31_read_anywhere", 3), async |cluster: Cluster| {
+    simulate(seed, Setup::new("lab3a_31_read_at_follower", 3), async |cluster: Cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         for other in cluster.others(&[coordinator]) {
@@ -174,7 +174,7 @@ const MAX_FORWARD_MS: u128 = 500;
 
 pub(super) fn far_apart(seed: u64) -> Run {
     let link = Link { delay_ns: 12_000_000..=15_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..Setup::new("lab3a_33_far_apart", 3) }, async |cluster| {
+    simulate(seed, Setup { link, ..Setup::new("lab3a_33_slow_network", 3) }, async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let through = cluster.others(&[coordinator])[0];

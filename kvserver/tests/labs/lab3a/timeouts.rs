@@ -32,7 +32,7 @@ async fn send_once(cluster: &Cluster, to: Server, call: KvCall) {
 }
 
 pub(super) fn out_of_time(seed: u64) -> Run {
-    let setup = Setup::new("lab3a_25_out_of_time", 4);
+    let setup = Setup::new("lab3a_25_timeout_is_not_failure", 4);
     let limits = Limits { no_quorum: Duration::from_millis(TIMEOUT_MS), ..setup.limits };
     let setup = Setup { limits, link: Link::reliable().with_fixed_delay(10), ..setup };
     simulate(seed, setup, async |cluster| {
@@ -84,7 +84,7 @@ async fn stall_coordinator(cluster: &Cluster, old: Server, keys: &str, is_paused
 }
 
 pub(super) fn same_index(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_26_same_index", 3), async |cluster| {
+    simulate(seed, Setup::new("lab3a_26_overwritten_entries", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let old = cluster.await_coordinator(&all).await?;

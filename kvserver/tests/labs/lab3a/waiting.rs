@@ -13,7 +13,7 @@ use scenario::{Run, ScenarioResult, unmet};
 use std::time::Duration;
 
 pub(super) fn unavailable(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_05_unavailable", 3), async |cluster| {
+    simulate(seed, Setup::new("lab3a_05_client_switches_server", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
@@ -153,7 +153,7 @@ async fn expect_success(
 }
 
 pub(super) fn single_shot(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_07_single_shot", 5), async |cluster| {
+    simulate(seed, Setup::new("lab3a_07_request_waits_for_election", 5), async |cluster| {
         cluster.await_ready().await?;
         let why = "Four of five servers are running. They should elect a coordinator, and the request \
             should wait for it.";
@@ -303,7 +303,7 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
 }
 
 pub(super) fn handed_on(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_21_handed_on", 5), async |cluster| {
+    simulate(seed, Setup::new("lab3a_21_pending_requests_taken_over", 5), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let old = cluster.await_coordinator(&all).await?;
@@ -343,7 +343,7 @@ pub(super) fn handed_on(seed: u64) -> Run {
 }
 
 pub(super) fn lost_answer(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_22_lost_answer", 3), async |cluster| {
+    simulate(seed, Setup::new("lab3a_22_lost_forward_reply", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
@@ -366,7 +366,7 @@ pub(super) fn lost_answer(seed: u64) -> Run {
 
 pub(super) fn no_loops(seed: u64) -> Run {
     let stranger = Server(4);
-    let setup = Setup { scripted: Some(stranger), ..Setup::new("lab3a_12_no_loops", 3) };
+    let setup = Setup { scripted: Some(stranger), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;

@@ -64,7 +64,8 @@ pub(crate) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
         let (restarting, groups) =
             (world.clone(), world.groups().into_iter().map(|group| world.servers(group)).collect());
         let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
-        let adversary = Adversary::new(&world.sim, Target { groups, milestones, election: None, restart, repeats: true });
+        let adversary =
+            Adversary::new(&world.sim, Target { groups, milestones, election: None, restart, repeats: true });
         adversary.monitor(Box::new(check_stored));
         let game = Game {
             world,
@@ -91,8 +92,9 @@ impl Game {
         let world = &self.world;
         let is_replicated = world.servers(G1).len() > 1;
         let rounds = match self.mode {
-            Controllers::None => 2,
-            _ => 6,
+            Controllers::None => 4,
+            Controllers::One => 10,
+            Controllers::Many => 5,
         };
         self.retire_groups();
         for _ in 0..if is_replicated { rounds / 2 } else { rounds } {

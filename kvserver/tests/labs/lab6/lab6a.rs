@@ -15,12 +15,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         Scenario { name, part: "lab6a", sentence, source: DESIGN, points, rules, seeded: true, run }
     };
     vec![
-        scenario("lab6a_01_balanced", 3, &[],
+        scenario("lab6a_01_balanced", 2, &[],
             "After groups join and leave, every shard has an owner, and their numbers of shards differ by at most one.",
             balanced),
         scenario("lab6a_02_few_moves", 3, &[],
             "A new configuration moves no more shards than balance requires.", few_moves),
-        scenario("lab6a_03_same_everywhere", 1, &[],
+        scenario("lab6a_03_deterministic", 1, &[],
             "Controllers that compute the same change get the same configuration.", same_everywhere),
         scenario("lab6a_04_own_shards", 3, &["G1", "G2", "G6"],
             "Three groups each execute operations on their own shards, and refuse all others.", own_shards),
@@ -34,10 +34,10 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6a_08_during_a_change", 3, &["G2", "K6"],
             "During a change, a client reaches the shards that have already moved, and those that have not.",
             during_a_change),
-        scenario("lab6a_09_gives_up", 3, &["K6"],
+        scenario("lab6a_09_client_times_out", 3, &["K6"],
             "A client pauses between attempts, gives up after its timeout, and reports that the outcome is unknown.",
             gives_up),
-        scenario("lab6a_10_lossy", 2, &["G2", "K4", "K6"],
+        scenario("lab6a_10_lossy", 1, &["G2", "K4", "K6"],
             "Five clients use three groups on a lossy network.", lossy),
     ]
 }
@@ -150,7 +150,7 @@ pub(super) fn check_moves(
 }
 
 fn same_everywhere(seed: u64) -> Run {
-    check_assignments(seed, "lab6a_03_same_everywhere", |old, groups, new| {
+    check_assignments(seed, "lab6a_03_deterministic", |old, groups, new| {
         let again = rebalance(old, groups);
         let expected = "The result should depend only on the arguments, and not on the order of a HashMap.";
         let flaw = || (format!("a second call gives {}", names(&again.owners)), expected.to_owned());
@@ -256,7 +256,7 @@ fn during_a_change(seed: u64) -> Run {
 fn gives_up(seed: u64) -> Run {
     const TIMEOUT: Duration = Duration::from_secs(2);
     const MAX_REFUSALS: u32 = 120;
-    simulate(seed, halfway("lab6a_09_gives_up"), async |world| {
+    simulate(seed, halfway("lab6a_09_client_times_out"), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {
             let (mut client, began) = (world.client_with(world.layout(), TIMEOUT), world.sim.now());

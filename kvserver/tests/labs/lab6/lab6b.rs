@@ -18,9 +18,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     vec![
         scenario("lab6b_01_join", 4, &["G1", "G2", "G4"],
             "A group joins and receives its shards with their data. The old owner then refuses their keys.", join),
-        scenario("lab6b_02_deleted", 3, &["G3"],
+        scenario("lab6b_02_old_copy_deleted", 3, &["G3"],
             "A group that has given away half of its data deletes it, and its snapshot shrinks.", deleted),
-        scenario("lab6b_03_there_and_back", 3, &["G1", "G2", "G3", "G4"],
+        scenario("lab6b_03_shards_return", 3, &["G1", "G2", "G3", "G4"],
             "Groups join, leave, shut down and join again, so shards return to their earlier owners.", there_and_back),
         scenario("lab6b_04_executed_once", 4, &["G2", "K6"],
             "Writes are executed but their responses are lost. Their shards move twice before the retries succeed.",
@@ -35,7 +35,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             |seed| late_commands(seed, "lab6b_07_late_after_restart", true)),
         scenario("lab6b_08_group_down", 4, &["G4", "G6"],
             "A group that is down delays only its own shards. The change is completed when it returns.", group_down),
-        scenario("lab6b_09_stays_fast", 3, &["G6"],
+        scenario("lab6b_09_other_shards_stay_fast", 3, &["G6"],
             "Operations on shards that are not moving are as fast during a change as before it.", stays_fast),
         scenario("lab6b_10_eight_groups", 2, &["G2", "G3", "G4"],
             "Seven groups join a first one, and then seven groups leave.",
@@ -43,16 +43,16 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6b_11_eight_groups_lossy", 2, &["G2", "G3", "G4"],
             "Seven groups join and seven leave, on a lossy network.",
             |seed| eight_groups(seed, "lab6b_11_eight_groups_lossy", true)),
-        scenario("lab6b_12_one_client", 2, &["G2", "K6"],
+        scenario("lab6b_12_one_client", 1, &["G2", "K6"],
             "One client keeps working while groups join and leave.",
             |seed| busy(seed, "lab6b_12_one_client", 1, false)),
-        scenario("lab6b_13_ten_clients", 2, &["G2", "K6"],
+        scenario("lab6b_13_ten_clients", 1, &["G2", "K6"],
             "Ten clients keep working while groups join and leave.",
             |seed| busy(seed, "lab6b_13_ten_clients", 10, false)),
-        scenario("lab6b_14_one_client_lossy", 3, &["G2", "K6"],
+        scenario("lab6b_14_one_client_lossy", 2, &["G2", "K6"],
             "One client keeps working while groups join and leave, on a lossy network and with crashing leaders.",
             |seed| busy(seed, "lab6b_14_one_client_lossy", 1, true)),
-        scenario("lab6b_15_ten_clients_lossy", 3, &["G2", "G5", "K4", "K6"],
+        scenario("lab6b_15_ten_clients_lossy", 2, &["G2", "G5", "K4", "K6"],
             "Ten clients keep working while groups join and leave, on a lossy network and with crashing leaders.",
             |seed| busy(seed, "lab6b_15_ten_clients_lossy", 10, true)),
     ]
@@ -90,7 +90,7 @@ fn join(seed: u64) -> Run {
 }
 
 fn deleted(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_02_deleted", 2, &[G1]), async |world| {
+    simulate(seed, Setup::new("lab6b_02_old_copy_deleted", 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all(&"x".repeat(1_000)).await?;
         let size = || world.running(G1).iter().map(|(_, server)| server.snapshot_bytes()).max().unwrap_or(0);
@@ -113,7 +113,7 @@ fn deleted(seed: u64) -> Run {
 }
 
 fn there_and_back(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_03_there_and_back", 2, &[G1]), async |world| {
+    simulate(seed, Setup::new("lab6b_03_shards_return", 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         world.join(&[G2]).await?;
@@ -240,7 +240,7 @@ async fn measure(client: &mut Client, shard: Shard) -> Result<Duration, Expectat
 }
 
 fn stays_fast(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_09_stays_fast", 3, &[G1, G2]), async |world| {
+    simulate(seed, Setup::new("lab6b_09_other_shards_stay_fast", 3, &[G1, G2]), async |world| {
         let (mut client, mut slowest) = (world.client(), Duration::ZERO);
         client.write_all("a ").await?;
         for shard in 0..SHARDS {

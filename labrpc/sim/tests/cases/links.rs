@@ -2,7 +2,7 @@
 
 use super::{call, echo_world, run, s};
 use labrpc::schema::{Event, Node};
-use labrpc_sim::{Link, Options};
+use labrpc_sim::{Handling, Latch, Link, Options, Plan};
 use std::time::Duration;
 
 fn events<F, T>(seed: u64, main: F) -> Vec<Event>
@@ -205,4 +205,45 @@ fn rpcs_and_bytes_are_counted_without_stamps() {
         assert_eq!(sim.sent_by(s(1).into(), "echo").rpcs, 1);
         assert_eq!(sim.sent_by(s(2).into(), "echo").rpcs, 0);
     });
+}
+
+#[test]
+fn a_held_message_arrives_when_it_is_released_even_over_a_cut_link() {
+    for is_reply in [false, true] {
+        events(1, async move |sim| {
+            let (handled, latch) = (echo_world(&sim), Latch::default());
+            let held = latch.clone();
+            sim.intercept(move |message| {
+                (message.kind.is_reply == is_reply).then(|| Handling::Hold(held.clone()))
+            });
+            let release = async {
+                sim.sleep(Duration::from_secs(5)).await;
+                assert_eq!(handled.get(), u64::from(is_reply));
+                if is_reply {
+                    sim.cut(s(2), s(1))
+                } else {
+                    sim.cut(s(1), s(2))
+                }
+                latch.release();
+            };
+            let (reply, ()) = futures::join!(call(&sim, "late", 0), release);
+            assert_eq!((reply.as_deref(), sim.now().as_secs()), (Some("late"), 5));
+        });
+    }
+}
+
+#[test]
+fn a_plan_can_leave_out_a_repeated_request() {
+    for (losses, expected) in [(None, 2), (Some([].into()), 1)] {
+        let options = Options { plan: Plan { losses, ..Plan::default() }, ..Options::default() };
+        run(1, options, async move |sim| {
+            let (handled, latch) = (echo_world(&sim), Latch::default());
+            let held = latch.clone();
+            sim.intercept(move |_| Some(Handling::Repeat(held.clone())));
+            assert!(call(&sim, "twice", 0).await.is_some());
+            latch.release();
+            sim.sleep(Duration::from_millis(10)).await;
+            assert_eq!(handled.get(), expected);
+        });
+    }
 }

@@ -91,7 +91,9 @@ impl Conduct {
 
     /// Rule K6 finds the same, but only if a later get happens to see the write.
     fn check_failure(&self, op: Op) -> ScenarioResult {
-        let Some((failed, executed)) = self.failed.get(&op).zip(self.executed.get(&op)) else { return Ok(()) };
+        let Some((failed, executed)) = self.failed.get(&op).zip(self.executed.get(&op)) else {
+            return Ok(());
+        };
         let witness = |at: &Stamp, note: &str| Witness { at: *at, note: note.to_owned() };
         Err(unmet(
             DESIGN,
@@ -115,7 +117,8 @@ impl Queue {
     }
 
     fn observe(&mut self, server: Server, record: &Record, limits: Limits) -> ScenarioResult {
-        let (now, limit, max_wait) = (record.t_ns, limits.waiting, limits.no_quorum.as_nanos() as u64 + SECOND);
+        let (now, limit, max_wait) =
+            (record.t_ns, limits.waiting, limits.no_quorum.as_nanos() as u64 + SECOND);
         if record.state.is_some_and(|state| state.leader_id.is_some()) {
             self.coordinator_ns = Some(now);
         }
@@ -125,10 +128,14 @@ impl Queue {
         if let Some(oldest) =
             self.of_clients().next().filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > max_wait)
         {
-            let sentence = format!("{server} has kept {} waiting for more than {} ms.", oldest.op, max_wait / 1_000_000);
+            let sentence =
+                format!("{server} has kept {} waiting for more than {} ms.", oldest.op, max_wait / 1_000_000);
             return fail(
                 sentence,
-                &format!("It should refuse a request when `limits.no_quorum` has passed, which is {:?}.", limits.no_quorum),
+                &format!(
+                    "It should refuse a request when `limits.no_quorum` has passed, which is {:?}.",
+                    limits.no_quorum
+                ),
                 oldest,
             );
         }

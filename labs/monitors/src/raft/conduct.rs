@@ -69,24 +69,24 @@ impl Conduct {
         if let Event::Crash { server_id } | Event::Pause { server_id } = &record.event {
             self.servers.remove(server_id);
         }
-        let (Some(server), Some(state)) = (record.server(), record.state) else { return Ok(()) };
+        let Some(server) = record.server() else { return Ok(()) };
         let now = Moment { at: record.at, t_ns: record.t_ns };
-        let start =
-            || Duties { state, required_reset: None, allowed_reset: now, replies: SortedMap::default(), probes: SortedMap::default(), vote_requests: 0 };
-        let duties = self.servers.get_or_insert_with(server, start);
-        // A message that had to wait for the disk is recorded with an older state.
-        if let Event::Send { kind, .. } = record.event {
-            duties.vote_requests += u64::from(matches!(kind, Kind::PreVoteRequest | Kind::VoteRequest));
-            if duties.vote_requests <= MAX_VOTE_REQUESTS {
-                return Ok(());
-            }
-            return Err(unmet(
-                "§5.2",
-                format!("{server} has sent {} vote and pre-vote requests for a single election.", duties.vote_requests),
-                "It should ask each server once, and try again when its election timer fires.",
-                vec![now.witness("the last of them")],
-            ));
+        if let Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } = record.event {
+            return self
+                .servers
+                .get_mut(&server)
+                .map_or(Ok(()), |duties| duties.count_vote_request(server, now));
         }
+        let Some(state) = record.state else { return Ok(()) };
+        let start = || Duties {
+            state,
+            required_reset: None,
+            allowed_reset: now,
+            replies: SortedMap::default(),
+            probes: SortedMap::default(),
+            vote_requests: 0,
+        };
+        let duties = self.servers.get_or_insert_with(server, start);
         let before = std::mem::replace(&mut duties.state, state);
         if let Some(voters) = self.voters {
             duties.check_silence(server, before.role, now, voters)?;
@@ -103,7 +103,9 @@ impl Conduct {
                 if *steps > MAX_STEPS_BACK {
                     return Err(unmet(
                         "§5.3",
-                        format!("{server} has gone back {steps} times in a row to find where the log of {to} matches its own."),
+                        format!(
+                            "{server} has gone back {steps} times in a row to find where the log of {to} matches its own."
+                        ),
                         "It should use the hint in a rejection to skip a whole term, or all that the follower lacks.",
                         vec![now.witness("the latest attempt")],
                     ));
@@ -200,6 +202,22 @@ impl Conduct {
 }
 
 impl Duties {
+    fn count_vote_request(&mut self, server: Server, now: Moment) -> ScenarioResult {
+        self.vote_requests += 1;
+        if self.vote_requests <= MAX_VOTE_REQUESTS {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.2",
+            format!(
+                "{server} has sent {} vote and pre-vote requests for a single election.",
+                self.vote_requests
+            ),
+            "It should ask each server once, and try again when its election timer fires.",
+            vec![now.witness("the last of them")],
+        ))
+    }
+
     /// Checks that a server has not waited too long for a quorum or a leader. `role` is its role while it waited.
     fn check_silence(&self, server: Server, role: Role, now: Moment, voters: usize) -> ScenarioResult {
         if now.ms_since(self.allowed_reset) <= MAX_SILENCE_MS {

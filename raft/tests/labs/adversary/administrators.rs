@@ -64,7 +64,7 @@ impl Administrators {
     fn draw_membership(&self) -> Membership {
         let all = self.cluster.all();
         let voters = self.dice.sample(&all, self.dice.pick(&[1..=2, 2..=3, 3..=3, 3..=5]));
-        let learners = all.into_iter().filter(|server| !voters.contains(server) && self.dice.percent(25));
+        let learners = all.into_iter().filter(|server| !voters.contains(server) && self.dice.percent(40));
         Membership::of(voters.clone()).with_learners(learners)
     }
 
@@ -161,13 +161,13 @@ impl Administrators {
     /// Waits until no change is in progress, and checks that each one was requested and not refused.
     pub(super) async fn settle(&self) -> ScenarioResult {
         let cluster = &self.cluster;
-        let is_settled = || {
+        let is_quiet = || {
             let leader = cluster.leader_among(&self.members()).and_then(|leader| cluster.raft(leader));
             leader.is_some_and(|raft| {
                 !raft.members().is_joint() && raft.state().commit_index == raft.state().last_index
             }) && cluster.agreed_leader(&self.members()).is_some()
         };
-        if !self.adversary.wait_until(10_000, &is_settled).await {
+        if !self.adversary.wait_until(10_000, &is_quiet).await {
             cluster.await_leader(&self.members(), 5_000).await?;
             cluster.await_completion().await?;
         }
@@ -210,7 +210,10 @@ impl Administrators {
             self.check_transfer(&members, None).await?;
         }
         let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
-        let (mut voters, victim) = (self.configurations.borrow().latest().voters.clone(), self.dice.pick(&cluster.others(&[leader])));
+        let (mut voters, victim) = (
+            self.configurations.borrow().latest().voters.clone(),
+            self.dice.pick(&cluster.others(&[leader])),
+        );
         // Any answer will do. Without one, the administrator would wait forever, and so would all others.
         if voters.contains(&victim) {
             self.adversary.disable(&[victim]);

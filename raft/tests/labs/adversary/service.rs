@@ -60,18 +60,24 @@ impl Game {
         self.adversary.requests(&|node| node == Node::Server(leader))
     }
 
+    /// Checks that the cluster comes to rest. A leader may first have to find out what its followers have.
     async fn check_idle(&self, leader: Server) -> ScenarioResult {
-        let (before, installs, followers) = (self.requests(leader), self.cluster.installs(), self.members().len() as u64 - 1);
-        self.adversary.wait_ms(250).await;
-        let (rate, installs) = (4 * (self.requests(leader) - before), self.cluster.installs() - installs);
-        let what = match installs {
-            0..=2 if rate <= MAX_IDLE_REQUESTS_PER_S * followers => return Ok(()),
-            0..=2 => format!("{rate} requests per second"),
-            _ => "its snapshot".to_owned(),
-        };
+        let (followers, mut what) = (self.members().len() as u64 - 1, String::new());
+        for _ in 0..20 {
+            let (before, installs) = (self.requests(leader), self.cluster.installs());
+            self.adversary.wait_ms(250).await;
+            let rate = 4 * (self.requests(leader) - before);
+            what = match self.cluster.installs() - installs {
+                0 if rate <= MAX_IDLE_REQUESTS_PER_S * followers => return Ok(()),
+                0 => format!("{rate} requests per second"),
+                _ => "its snapshot".to_owned(),
+            };
+        }
         Err(unmet(
             "§5.2",
-            format!("With nothing to do, {leader} sends {what} to its {followers} followers."),
+            format!(
+                "After 5 s with nothing to do, {leader} still sends {what} to its {followers} followers."
+            ),
             "It should send each of them a heartbeat every 50 ms, and little else.",
             self.cluster.last_records(&[leader]),
         ))
@@ -92,7 +98,10 @@ impl Game {
         }
         Err(unmet(
             "§5.3",
-            format!("Without faults, a command takes {ms} ms and {each} requests to reach {}.", list(&members)),
+            format!(
+                "Without faults, a command takes {ms} ms and {each} requests to reach {}.",
+                list(&members)
+            ),
             format!(
                 "It should take at most {MAX_COMMAND_MS} ms and {MAX_REQUESTS_PER_COMMAND} requests per follower. Entries \
                  and a new commit index should be sent at once, and only once."
@@ -144,13 +153,23 @@ impl Game {
     }
 
     /// Checks that a leader has not started over with a follower that had the first `shared` entries.
-    fn check_not_resent(&self, leader: Server, term: Term, follower: Server, shared: Index) -> ScenarioResult {
-        let Some(first) = self.cluster.first_entry_sent(follower, term).filter(|first| *first == 1 && shared > 30) else {
+    fn check_not_resent(
+        &self,
+        leader: Server,
+        term: Term,
+        follower: Server,
+        shared: Index,
+    ) -> ScenarioResult {
+        let Some(first) =
+            self.cluster.first_entry_sent(follower, term).filter(|first| *first == 1 && shared > 30)
+        else {
             return Ok(());
         };
         Err(unmet(
             "§5.3",
-            format!("{leader} sent {follower} its log from index {first} on, although {follower} had committed {shared} entries."),
+            format!(
+                "{leader} sent {follower} its log from index {first} on, although {follower} had committed {shared} entries."
+            ),
             "It should send only what the follower may lack: a new leader begins at the end of its log, and after a lost \
              message it continues at matchIndex.",
             self.cluster.last_records(&[leader]),

@@ -4,6 +4,7 @@ mod attacks;
 mod burst;
 mod golden;
 mod idle;
+mod leaving;
 mod processes;
 mod released;
 mod scripts;
@@ -43,6 +44,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     test("three_processes_over_tcp", processes::three_processes_over_tcp);
     test("the_cluster_recovers_from_a_burst", burst::the_cluster_recovers_from_a_burst);
     test("large_writes_are_delivered", burst::large_writes_are_delivered);
+    test("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change);
     test("a_released_data_directory_opens", released::data_directory_opens);
     tests.extend(attacks::tests());
     tests.extend(idle::tests());

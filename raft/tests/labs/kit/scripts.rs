@@ -65,10 +65,10 @@ fn a_scripted_server_replies_based_on_its_log() -> Result<(), String> {
 /// Every event in a run is reproduced in its script: duplicate and lost messages, calls that time out, and crashes.
 fn runs_can_be_converted_to_scripts() -> Result<(), String> {
     let runs = [
-        ("lab2a_13_many_cuts", 3),
+        ("lab2a_13_many_disconnections", 3),
         ("lab2a_22_lossy_network", 0),
-        ("lab2b_12_orphans", 3),
-        ("lab2c_05_rotating", 3),
+        ("lab2b_12_uncommitted_entries_discarded", 3),
+        ("lab2c_05_rolling_restarts", 3),
         ("lab2d_05_install_unreliable", 4),
         ("lab4a_10_crash", 2),
     ];

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 const MAX_ELECTION_MS: u64 = 5_000;
 
 pub(super) fn backup(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_13_backup", 5), async |cluster| {
+    simulate(seed, Setup::new("lab2b_13_fast_backtracking", 5), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
         let (one, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;

@@ -147,7 +147,8 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
 }
 
 pub(super) fn cut_off_changing(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_23_cut_off_changing", 2, 3) };
+    let setup =
+        Setup { durability: Durability::Real, ..membership_setup("lab4a_23_reelected_during_change", 2, 3) };
     simulate(seed, setup, async |cluster| {
         let two = voters(1..=2);
         cluster.agree_many("before ", 3, &two).await?;
@@ -180,7 +181,7 @@ pub(super) fn cut_off_changing(seed: u64) -> Run {
 }
 
 pub(super) fn both_at_once(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_27_both_at_once", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_27_join_during_transfer", 3, 4), async |cluster| {
         let three = voters(1..=3);
         cluster.agree_many("before ", 3, &three).await?;
         let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
@@ -224,7 +225,7 @@ pub(super) fn learner_stays(seed: u64) -> Run {
 }
 
 pub(super) fn leaves_unheard(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..membership_setup("lab4a_24_leaves_unheard", 3, 3) };
+    let setup = Setup { link: Link::unreliable(), ..membership_setup("lab4a_24_leader_leaves_lossy", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         for round in 0..4 {
@@ -243,7 +244,7 @@ pub(super) fn leaves_unheard(seed: u64) -> Run {
 }
 
 pub(super) fn never_quick(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_25_never_quick", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_25_very_slow_new_server", 3, 4), async |cluster| {
         let three = voters(1..=3);
         for near in &three {
             for (from, to) in [(*near, Server(4)), (Server(4), *near)] {

@@ -52,7 +52,7 @@ async fn expect_refusal(
 }
 
 pub(super) fn refused(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_13_refused", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_13_invalid_requests", 3, 4), async |cluster| {
         let three = voters(1..=3);
         cluster.agree(b"before", &three).await?;
         let (leader, term) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
@@ -114,7 +114,7 @@ pub(super) fn refused(seed: u64) -> Run {
 }
 
 pub(super) fn to_anybody(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_14_to_anybody", 3, 3) };
+    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_14_transfer_to_any", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
@@ -151,7 +151,7 @@ pub(super) fn to_anybody(seed: u64) -> Run {
 pub(super) fn repeated(seed: u64) -> Run {
     // The duplicates arrive after the election that they refer to.
     let link = Link { duplicate_requests: 1_000, delay_ns: 1_000_000..=30_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..membership_setup("lab4a_15_repeated", 3, 3) }, async |cluster| {
+    simulate(seed, Setup { link, ..membership_setup("lab4a_15_duplicate_messages", 3, 3) }, async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
         for round in 0..6 {
@@ -167,7 +167,7 @@ pub(super) fn repeated(seed: u64) -> Run {
 }
 
 pub(super) fn one_of_two(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_16_one_of_two", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_16_one_new_server_down", 3, 5), async |cluster| {
         let three = voters(1..=3);
         cluster.agree_many("before ", 5, &three).await?;
         let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
@@ -193,7 +193,7 @@ pub(super) fn one_of_two(seed: u64) -> Run {
 }
 
 pub(super) fn far_away(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_17_far_away", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_17_slow_new_servers", 3, 5), async |cluster| {
         let three = voters(1..=3);
         let far = voters(4..=5);
         for (near, far) in three.iter().flat_map(|near| far.iter().map(move |far| (*near, *far))) {
@@ -348,7 +348,7 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
 }
 
 pub(super) fn last_one(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_20_last_one", 3, 3) };
+    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_20_shrink_to_one", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         cluster.agree_many("before ", 5, &all).await?;

@@ -10,8 +10,9 @@ use crate::order::partition_point_near_end;
 use std::collections::VecDeque;
 use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
 
-/// The maximum number of sent messages retained per pair of servers.
-const MAX_SENT_PER_LINK: usize = 1024;
+/// The maximum number of sent messages retained per pair of servers. The adversary holds a message back for seconds, in
+/// which a leader with a wide window sends thousands of others.
+const MAX_SENT_PER_LINK: usize = 32_768;
 
 /// The contents of an AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -251,7 +251,14 @@ impl Executions {
                 return tally
                     .unknown(|| format!("the trace does not show what was executed before entry {index}"));
             }
-            self.replay.replay_entry(index, this.operation, this.op, this.call, this.outcome.is_ok(), this.at);
+            self.replay.replay_entry(
+                index,
+                this.operation,
+                this.op,
+                this.call,
+                this.outcome.is_ok(),
+                this.at,
+            );
         }
         let entry = self.replay.entry(index);
         let wrong = wrong.or_else(|| this.check_same_operation(entry?));

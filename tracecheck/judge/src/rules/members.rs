@@ -378,7 +378,9 @@ impl Rule for LearnersCatchUp {
             return;
         };
         self.committed.insert((index, state.term), state.commit_index.min(index.saturating_sub(1)));
-        for promoted in new.voters.servers().filter(|server| old.learners.contains(*server)) {
+        // A voter that is becoming a learner still votes while the configuration is joint, and the change can be undone.
+        let is_learner = |server: &Server| old.learners.contains(*server) && !old.outgoing.contains(*server);
+        for promoted in new.voters.servers().filter(is_learner) {
             let since = cx.members.learner_since(log, promoted);
             let Some(&before) = since.and_then(|since| self.committed.get(&since)) else {
                 // A scripted server may have added the learner, in which case the commit index at that time is unknown.

@@ -164,10 +164,19 @@ impl Replay {
     ///
     /// A write that its client has given up on can arrive after that client's later gets. A service may execute it or not,
     /// depending on whether it remembers gets, so `has_result` decides.
-    pub(super) fn replay_entry(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, has_result: bool, at: Stamp) {
+    pub(super) fn replay_entry(
+        &mut self,
+        index: Index,
+        operation: u64,
+        op: Op,
+        call: &KvCall,
+        has_result: bool,
+        at: Stamp,
+    ) {
         let last_write = self.sessions.get(&op.client_id).map_or(0, |session| session.last_write);
         let is_new_write = !call.is_get() && op.op_id > last_write;
-        let (answer, first) = match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result)) {
+        let (answer, first) = match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result))
+        {
             Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
             Some(session) if session.op_id == op.op_id && call.is_get() => (
                 ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),

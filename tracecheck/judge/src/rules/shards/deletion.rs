@@ -4,7 +4,8 @@ use super::{if_uncalled_for, layout, occasion, report};
 use crate::context::Context;
 use crate::context::shards::Transition;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Layout, Record, SHARDS, Shard, ShardStatus};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, Event, GroupId, Layout, Record, SHARDS, Server, Shard, ShardStatus, Stamp};
 
 pub(crate) const G3: RuleInfo = RuleInfo {
     id: "G3",
@@ -20,17 +21,39 @@ been running without faults for long enough.
 Common bugs: never sending the delete command; sending it only once, although it can be lost; only marking the
 shard as deleted; a new controller that skips the deletion because the shard is already installed.",
     example: include_str!("../examples/G3.jsonl"),
-    wants: Wants::Only(&[Action::ShardState, Action::ShardsSettled]),
-    make: || Box::new(Deletions),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsSettled, Action::ShardSend, Action::ShardRecv]),
+    make: || Box::new(Deletions::default()),
 };
 
-struct Deletions;
+#[derive(Default)]
+struct Deletions {
+    /// The last command that was sent to each group about each shard, unless the group has replied since.
+    unanswered: SortedMap<(Shard, GroupId), (Stamp, String)>,
+}
 
 /// Reports a group that still holds a shard of another group.
-fn check_deleted(cx: &Context, record: &Record, shard: Shard, layout: &Layout) -> Option<Failure> {
+fn check_deleted(
+    cx: &Context,
+    record: &Record,
+    shard: Shard,
+    layout: &Layout,
+    rule: &Deletions,
+) -> Option<Failure> {
     let (number, owner) = (layout.current.number, layout.current.owners[shard]);
     let mut holders = cx.shards.holders(shard);
     let (group, held) = holders.find(|(group, _)| ![owner, layout.latest().owners[shard]].contains(group))?;
+    if let Some((sent, step)) = rule.unanswered.get(&(shard, group)) {
+        let sender = sent.node;
+        let failure = Failure::new(
+            format!(
+                "{sender} got no reply to its `{step}` for shard {shard} and did not send it again, so {group} still holds the shard."
+            ),
+            format!(
+                "{sender} should have repeated the command until {group} replied, before configuration {number} was completed."
+            ),
+        );
+        return Some(failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"));
+    }
     let failure = Failure::new(
         format!(
             "{group} still holds shard {shard}, which belongs to {owner} in the completed configuration {number}."
@@ -59,9 +82,27 @@ fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &La
 
 impl Rule for Deletions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        if let Event::ShardSend { to: peer, shard, what } | Event::ShardRecv { from: peer, shard, what } =
+            &record.event
+        {
+            let has_peer = |(_, servers): &(GroupId, &[Server])| {
+                peer.server().is_some_and(|peer| servers.contains(&peer))
+            };
+            let Some((group, _)) = cx.shards.groups().find(has_peer) else { return };
+            if let Event::ShardSend { .. } = record.event {
+                self.unanswered.insert((*shard, group), (record.at, what.clone()));
+            } else if what != "no result" {
+                self.unanswered.remove(&(*shard, group));
+            }
+            return;
+        }
         if let Event::ShardsSettled {} = record.event {
             let Some(layout) = layout(cx, tally) else { return };
-            return report(cx, (0..SHARDS).find_map(|shard| check_deleted(cx, record, shard, layout)), tally);
+            return report(
+                cx,
+                (0..SHARDS).find_map(|shard| check_deleted(cx, record, shard, layout, self)),
+                tally,
+            );
         }
         for change in &cx.shards.transitions {
             if change.statuses() == (ShardStatus::Absent, ShardStatus::Frozen) {

@@ -1,0 +1,68 @@
+//! A class that was graded with a release is regraded with the same tests and points, under today's names.
+
+use grader::grades::record::Student;
+use grader::people::Rubric;
+use grader::runner::original_tests::OriginalTests;
+use labs::git::Git;
+use scenario::line::Listed;
+use serde_json::json;
+use std::path::Path;
+
+const RELEASE: &str = "d487ff12";
+
+/// Returns the tests in a chapter's table, which `cargo kit book --check` compares with the test programs.
+fn tests(part: &str, chapter: &str) -> Vec<Listed> {
+    let test = |line: &str| {
+        let (name, rest) =
+            line.strip_prefix("| `")?.split_once("` | ").filter(|(name, _)| name.starts_with(part))?;
+        let (name, part, points) = (name.to_owned(), part.to_owned(), rest.split_once(" |")?.0.parse().ok()?);
+        Some(Listed {
+            name,
+            part,
+            points,
+            sentence: String::new(),
+            source: String::new(),
+            rules: Vec::new(),
+            seeded: true,
+        })
+    };
+    chapter.lines().filter_map(test).collect()
+}
+
+pub(crate) fn a_released_class_keeps_its_tests_and_points() {
+    testkit::program("git");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    for part in crate::intake::list().parts.into_iter().map(|part| part.lab) {
+        let path = format!("labs/book/src/{part}.md");
+        let Ok(chapter) = Git::at(&root).run(&["show", &format!("{RELEASE}:{path}")]) else {
+            testkit::missing(format!("this checkout lacks commit {RELEASE}; run `git fetch --unshallow`"))
+        };
+        let released = tests(&part, &chapter);
+        let mut today =
+            tests(&part, &std::fs::read_to_string(root.join(path)).expect("every part has a chapter"));
+        assert!(released.len() >= 3, "{part}");
+
+        let rubric: String = released.iter().map(|test| format!("{} = 1\n", test.name)).collect();
+        let parsed =
+            Rubric::parse(&format!("[points]\n{rubric}"), &today).expect("the former names are accepted");
+        let points: serde_json::Map<_, _> =
+            released.iter().map(|test| (test.name.clone(), json!(1.0))).collect();
+        let stored: Rubric = serde_json::from_value(json!({ "points": points })).expect("it is readable");
+        assert_eq!(stored.points, parsed.points, "{part}");
+
+        let results: Vec<_> = released
+            .iter()
+            .map(|test| json!({ "test": test.name, "worth": test.points, "status": "passed" }))
+            .collect();
+        let terms = json!({ "kit": "old", "sandbox": "full", "seeds": { "first": 0, "count": 10 } });
+        let student =
+            json!({ "id": "ana", "parts": { &part: { "terms": terms, "files": "", "results": results } } });
+        let student: Student = serde_json::from_value(student).expect("it is readable");
+        let added = OriginalTests::from_results(&[student]).restore(&mut today);
+        assert!(added.iter().all(|name| name.ends_with("_adversary")), "{added:?}");
+        let numbered = |tests: &[Listed]| {
+            Vec::from_iter(tests.iter().map(|test| (test.name[..part.len() + 3].to_owned(), test.points)))
+        };
+        assert_eq!(numbered(&today), numbered(&released), "{part}");
+    }
+}
