@@ -45,7 +45,7 @@ fn single_server(seed: u64) -> Run {
     const NAME: &str = "lab1_11_adversary";
     simulate_lone(seed, Setup::new(NAME, 1), async move |lone| {
         let milestones = vec![Action::Invoke, Action::Return, Action::Executed, Action::PutRecvd];
-        let repeats = seed % 2 == 0;
+        let repeats = seed.is_multiple_of(2);
         let adversary = Adversary::new(
             &lone.sim,
             Target { groups: vec![vec![SERVER]], milestones, election: None, restart: None, repeats },

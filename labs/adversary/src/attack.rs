@@ -1,7 +1,7 @@
 //! Attacks: a few traps, each of which injects one kind of fault at one type of event, again and again.
 
 use crate::Adversary;
-use crate::events::{EventType, Scene, Trigger};
+use crate::events::{EventType, Place, Scene, Trigger};
 use crate::faults::Fault;
 use crate::messages::{Release, Rule, Scope, Treatment};
 use labrpc::schema::{Action, Node, Server};
@@ -36,6 +36,7 @@ enum Aim {
 struct Trap {
     /// `None` for a trap that springs at random times, at a random server.
     event: Option<EventType>,
+    place: Place,
     /// The trap lets up to so many events pass.
     max_count: u64,
     /// Lets a few of the messages that the event causes get through.
@@ -80,8 +81,10 @@ async fn race(first: impl Future, second: impl Future) {
 }
 
 impl Adversary {
-    /// Begins an attack, which lasts until [`heal`](Self::heal) is called.
-    pub fn attack(&self) {
+    /// Begins an attack, which lasts until [`heal`](Self::heal) is called. Returns how long it should last, in virtual
+    /// milliseconds.
+    pub fn attack(&self) -> u64 {
+        let mut duration_ms = self.dice.draw(3_000..=6_000);
         let lossy = Link::unreliable();
         let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy.clone() };
         let late = Link { late_replies: (100, 0..=MAX_LATE_MS * 1_000_000), ..jitter.clone() };
@@ -90,6 +93,7 @@ impl Adversary {
         let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
         if let Some(election) = self.target.election.filter(|_| self.dice.percent(20)) {
             self.repeat_elections(election);
+            duration_ms = 9_000;
         } else {
             // Without a fault that strikes on its own, most rare events would never happen.
             self.set(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
@@ -101,6 +105,7 @@ impl Adversary {
             self.set(self.draw_trap(self.draw_message_fault()));
         }
         self.disturb_methods();
+        duration_ms
     }
 
     /// Begins an attack on one server, which the others of its group should hardly notice.
@@ -131,7 +136,7 @@ impl Adversary {
     /// Completes right after a node has recorded so many more events of a kind, or after `max_ms`.
     pub async fn after(&self, node: Node, action: Action, count: u64, max_ms: u64) {
         race(
-            self.events.next(Trigger { event: action.into(), at: Some(node), count }),
+            self.events.next(Trigger { event: action.into(), at: Place::Node(node), count }),
             self.sleep_ms(max_ms),
         )
         .await;
@@ -167,7 +172,7 @@ impl Adversary {
         self.set(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
         self.set(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
         let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
-        let rule = Rule { treatment: Treatment::Hold, is_reply: false, method: None, percent: 30, release };
+        let rule = Rule { treatment: Treatment::Hold, is_reply: false, method: None, percent: 50, release };
         for caller in self.target.groups.concat() {
             self.messages.add(rule.clone(), Scope { caller: Some(caller.into()), callee: None });
             self.messages.add(
@@ -181,7 +186,12 @@ impl Adversary {
         let (dice, longest) = (&self.dice, self.dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]));
         Trap {
             event: Some(self.draw_event()),
-            max_count: dice.pick(&[1, 1, 3, 8]),
+            place: if self.target.election.is_some() && dice.percent(50) {
+                Place::Leader
+            } else {
+                Place::Anywhere
+            },
+            max_count: dice.pick(&[1, 3, 3, 8]),
             max_delay_ms: dice.pick(&[0, 0, 3, 30]),
             blow,
             aim: dice.pick(&[Aim::Node, Aim::Node, Aim::Node, Aim::Peer]),
@@ -212,8 +222,10 @@ impl Adversary {
             self.sleep_ms(self.dice.draw(0..=600)).await;
             return Scene { node: self.dice.pick(&self.target.groups.concat()).into(), peer: None };
         };
-        let scene =
-            self.events.next(Trigger { event, at: None, count: self.dice.draw(1..=trap.max_count) }).await;
+        let scene = self
+            .events
+            .next(Trigger { event, at: trap.place, count: self.dice.draw(1..=trap.max_count) })
+            .await;
         if trap.max_delay_ms > 0 {
             self.sleep_ms(self.dice.draw(0..=trap.max_delay_ms)).await;
         }
@@ -247,8 +259,11 @@ impl Adversary {
         let task = async move {
             match end {
                 Some(event) => {
-                    race(this.events.next(Trigger { event, at: None, count: 1 }), this.sleep_ms(duration_ms))
-                        .await
+                    race(
+                        this.events.next(Trigger { event, at: Place::Anywhere, count: 1 }),
+                        this.sleep_ms(duration_ms),
+                    )
+                    .await
                 }
                 None => this.sleep_ms(duration_ms).await,
             }

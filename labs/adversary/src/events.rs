@@ -1,6 +1,6 @@
 //! Waits for events of the run, and keeps track of the types that occur.
 
-use labrpc::schema::{Action, Event, Node, Record};
+use labrpc::schema::{Action, Event, Node, Record, Role};
 use labrpc_sim::Latch;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -29,12 +29,20 @@ pub(crate) struct Scene {
     pub(crate) peer: Option<Node>,
 }
 
+/// Where events count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place {
+    Anywhere,
+    Node(Node),
+    /// Any server that believes to be the leader.
+    Leader,
+}
+
 /// The `count`-th next event of a type.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
     pub(crate) event: EventType,
-    /// The node at which the events count; `None` for all.
-    pub(crate) at: Option<Node>,
+    pub(crate) at: Place,
     pub(crate) count: u64,
 }
 
@@ -95,7 +103,12 @@ impl Events {
                 self.seen.borrow_mut().push(event);
             }
             state.waiting.retain_mut(|(trigger, reaction)| {
-                trigger.count -= u64::from(trigger.event == event && trigger.at.is_none_or(|at| at == node));
+                let is_there = match trigger.at {
+                    Place::Anywhere => true,
+                    Place::Node(only) => only == node,
+                    Place::Leader => record.state.is_some_and(|state| state.role == Role::Leader),
+                };
+                trigger.count -= u64::from(trigger.event == event && is_there);
                 match reaction {
                     _ if trigger.count > 0 => return true,
                     Reaction::Release(latch) => latch.release(),

@@ -1,7 +1,7 @@
 //! Faults of single messages: they are lost, held back until an event, or repeated at an event.
 
 use crate::Adversary;
-use crate::events::{EventType, Trigger};
+use crate::events::{EventType, Place, Trigger};
 use labrpc::schema::Node;
 use labrpc_sim::{Handling, Latch, Message, MessageType};
 use raftlab_types::sorted::SortedMap;
@@ -91,7 +91,7 @@ impl Adversary {
             self.messages.count(caller, method);
         }
         let latch = |Release { event, at_caller, max_count }| {
-            let (latch, at) = (Latch::default(), Some(if at_caller { caller } else { callee }));
+            let (latch, at) = (Latch::default(), Place::Node(if at_caller { caller } else { callee }));
             self.events
                 .release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
             latch
@@ -99,9 +99,9 @@ impl Adversary {
         // Such a reply is recent, but is about an old request.
         if answers_held && self.dice.percent(self.messages.held_twice_percent.get()) {
             return Some(Handling::Hold(latch(Release {
-                event: self.draw_event(),
+                event: self.dice.pick(&self.target.milestones).into(),
                 at_caller: true,
-                max_count: 4,
+                max_count: 3,
             })));
         }
         let rules = self.messages.rules.borrow();
@@ -159,6 +159,6 @@ impl Adversary {
             self.messages
                 .add(Rule { method: Some(method), percent, release: None, ..rule }, Scope::default());
         }
-        self.messages.held_twice_percent.set(self.dice.pick(&[0, 70, 100]));
+        self.messages.held_twice_percent.set(self.dice.pick(&[0, 70, 100, 100]));
     }
 }

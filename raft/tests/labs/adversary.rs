@@ -113,7 +113,7 @@ fn target(cluster: &Cluster, part: Part) -> Target {
         ),
         (Part::Replication, &[Action::LogWrite, Action::CoordCommit, Action::CoordElected]),
         (Part::Snapshots, &[Action::SnapshotWrite, Action::SnapshotInstalled, Action::SnapshotTaken]),
-        (Part::Membership, &[Action::ConfigChange; 6]),
+        (Part::Membership, &[Action::ConfigChange; 12]),
     ];
     let restarting = cluster.clone();
     Target {
@@ -135,13 +135,12 @@ impl Game {
         self.recover().await?;
         // As many as make a part's tests take up to a fifth longer.
         let attacks = match self.part {
-            Part::Elections => 7,
+            Part::Elections => 6,
             Part::Replication | Part::Membership => 5,
             Part::Persistence | Part::Snapshots => 4,
         };
         for _ in 0..attacks {
-            self.adversary.attack();
-            self.work(self.dice.draw(3_000..=6_000)).await;
+            self.work(self.adversary.attack()).await;
             self.adversary.heal();
             self.recover().await?;
         }

@@ -56,6 +56,8 @@ pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
         milestones.extend([
             Action::GetRecvd,
             Action::GetFwdRecvd,
+            Action::GetFwdRecvd,
+            Action::GetRecvd,
             Action::PutRecvd,
             Action::PutFwd,
             Action::Executed,
@@ -63,7 +65,7 @@ pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
         if has_snapshots {
             milestones.extend([Action::SnapshotTaken, Action::SnapshotWrite, Action::SnapshotInstalled]);
         }
-        let (restarting, repeats) = (cluster.clone(), seed % 2 == 0);
+        let (restarting, repeats) = (cluster.clone(), seed.is_multiple_of(2));
         let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
         let adversary = Adversary::new(
             &cluster.sim,
@@ -99,10 +101,9 @@ pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
 impl Game {
     async fn play(self) -> ScenarioResult {
         self.cluster.await_ready().await?;
-        for _ in 0..if self.limits.log_bytes.is_some() { 5 } else { 8 } {
+        for _ in 0..if self.limits.log_bytes.is_some() { 4 } else { 8 } {
             let work = self.clients.start(&self.cluster.all(), true);
-            self.adversary.attack();
-            self.send_single_requests(self.clients.dice.draw(3_000..=7_000)).await;
+            self.send_single_requests(self.adversary.attack()).await;
             self.adversary.heal();
             work.stop();
             self.check_answers(&self.cluster.all()).await?;
@@ -110,7 +111,7 @@ impl Game {
         }
         self.check_cost().await?;
         self.check_rush().await?;
-        if self.limits.log_bytes.is_none() && self.cluster.sim.seed() % 3 == 0 {
+        if self.limits.log_bytes.is_none() && self.cluster.sim.seed().is_multiple_of(3) {
             self.lose_quorum().await
         } else {
             self.lose_coordinator().await
@@ -152,7 +153,7 @@ impl Game {
         Ok(())
     }
 
-    /// Checks that reads and snapshots do not have to wait for a moment without writes.
+    /// Checks that reads and snapshots do not have to wait for a moment without requests.
     async fn check_rush(&self) -> ScenarioResult {
         const MAX_READ_MS: u128 = 1_000;
         let (cluster, all) = (&self.cluster, self.cluster.all());
@@ -162,7 +163,8 @@ impl Game {
         let coordinator = cluster.await_coordinator(&all).await?;
         let mut readers = [(); 2].map(|()| self.clients.client(vec![coordinator], Duration::from_secs(60)));
         cluster.sim.links(&Link::reliable().with_fixed_delay(10));
-        let reads = Cell::new(0);
+        let (reads, are_writes) =
+            (Cell::new(0), self.limits.log_bytes.is_some() || self.clients.dice.percent(50));
         let writes = async {
             let began = cluster.sim.now();
             for count in 0.. {
@@ -170,9 +172,10 @@ impl Game {
                 if !is_needed || (cluster.sim.now() - began).as_millis() > MAX_READ_MS {
                     break;
                 }
+                let (key, value) = (format!("k{}", count % 3), format!("{count:<60}"));
                 self.send_once(
                     coordinator,
-                    KvCall::Put { key: format!("k{}", count % 3), value: format!("{count:<60}") },
+                    if are_writes { KvCall::Put { key, value } } else { KvCall::Get { key } },
                 );
                 self.adversary.wait_ms(9).await;
                 self.check_logs()?;
@@ -183,7 +186,7 @@ impl Game {
             Err(unmet(
                 DESIGN,
                 format!(
-                    "While writes kept arriving every 9 ms, {coordinator} did not answer two gets within {MAX_READ_MS} ms."
+                    "While requests kept arriving every 9 ms, {coordinator} did not answer two gets within {MAX_READ_MS} ms."
                 ),
                 "A get should need only one round of heartbeats, whatever other requests arrive.",
                 cluster.witnesses(&[coordinator]),
@@ -282,6 +285,11 @@ impl Game {
         self.send_once(old, KvCall::Put { key: "late".to_owned(), value: "1".to_owned() });
         self.send_once(old, KvCall::Get { key: "late".to_owned() });
         self.check_answers(&others).await?;
+        if self.clients.dice.percent(50) {
+            let mut client = self.clients.client([vec![old], others].concat(), Duration::from_secs(20));
+            ok("get late", client.get("late").await)?;
+            client.stop();
+        }
         self.adversary.heal();
         self.check_answers(&all).await?;
         self.adversary.await_tasks(SETTLE_MS).await?;

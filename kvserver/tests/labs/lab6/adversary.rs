@@ -93,8 +93,8 @@ impl Game {
         let is_replicated = world.servers(G1).len() > 1;
         let rounds = match self.mode {
             Controllers::None => 4,
-            Controllers::One => 10,
-            Controllers::Many => 5,
+            Controllers::One => 12,
+            Controllers::Many => 4,
         };
         self.retire_groups();
         for _ in 0..if is_replicated { rounds / 2 } else { rounds } {
@@ -121,7 +121,8 @@ impl Game {
                 1,
                 &[if self.mode == Controllers::None { GroupId(world.groups().len() as u8) } else { G1 }],
             );
-            let layout = if dice.percent(40) { Layout::stable(&first) } else { world.layout() };
+            let layout =
+                dice.pick(&[Layout::stable(&first), Layout::stable(&world.layout().current), world.layout()]);
             let timeout = Duration::from_millis(dice.pick(&[300, 90_000, 90_000, 90_000]));
             let (this, going, operations) = (self.clone(), work.clone(), operations.clone());
             work.spawn(world.client_with(layout, timeout), async move |client| {
@@ -152,10 +153,10 @@ impl Game {
                     Err(_) => break,
                 }
             }
-            let (observer, ms) = (self.world.observer.borrow(), (self.world.sim.now() - began).as_millis());
-            let refusals = observer.attempts(node).refusals;
+            let ms = (self.world.sim.now() - began).as_millis();
+            let refusals = self.world.observer.borrow().attempts(node).refusals;
             if u128::from(refusals) > 20 + ms / 10 {
-                let (operation, witnesses) = observer.operation(node);
+                let (operation, witnesses) = self.world.observer.borrow().operation(node);
                 let expected = "The client should sleep until `patience.pause` from now between attempts.";
                 return Err(unmet(
                     DESIGN,
@@ -164,7 +165,6 @@ impl Game {
                     witnesses,
                 ));
             }
-            drop(observer);
             self.adversary.sleep_ms(self.dice.draw(0..=operations.max_pause_ms)).await;
         }
         Ok(())

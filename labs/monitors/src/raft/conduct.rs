@@ -143,6 +143,17 @@ impl Conduct {
                             "It should answer a pre-vote request without changing its state.",
                         );
                     }
+                    Kind::PreVoteReply if says == Some(Says::Granted(false)) && term > state.term => {
+                        let sentence = format!(
+                            "{from} refused a pre-vote in term {term}, but {server} stays in term {}.",
+                            state.term
+                        );
+                        return fail(
+                            "§5.1",
+                            sentence,
+                            "It should adopt the higher term. Otherwise it asks for an old term forever.",
+                        );
+                    }
                     Kind::AppendReply | Kind::InstallReply => drop(duties.replies.insert(from, now)),
                     Kind::VoteRequest
                         if state.voted_for == Some(from)
@@ -156,6 +167,15 @@ impl Conduct {
                 {
                     duties.allowed_reset = now;
                 }
+            }
+            Event::PreVoteConfirm { candidate_server_id: candidate, .. } if state.role == Role::Leader => {
+                let sentence = format!("{server} is the leader, but granted {candidate} a pre-vote.");
+                return Err(unmet(
+                    "thesis §9.6",
+                    sentence,
+                    "It should refuse, because the leader is alive.",
+                    vec![now.witness("the pre-vote")],
+                ));
             }
             Event::PreVoteRequest { .. } => {
                 let timeout = now.t_ns - duties.allowed_reset.t_ns;

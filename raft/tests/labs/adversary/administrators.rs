@@ -221,9 +221,10 @@ impl Administrators {
         } else {
             voters.push(victim);
             let members = Membership::of(voters);
-            self.prepare(&members);
+            self.adversary.recall(victim);
             self.adversary.disable(&[victim]);
-            cluster.change_at(leader, members).await.map(drop)?;
+            self.change(leader, members);
+            self.adversary.await_tasks(60_000).await?;
         }
         self.adversary.heal();
         self.settle().await?;
