@@ -103,6 +103,7 @@ const COMMANDS: &str = "
 |---|---|
 | which scenarios catch a bug | `cargo kit mutants --only 15` |
 | the report that a student would read | `cargo kit reports --only 15`; more reports are in `grading/reports` |
+| what [the adversary](ADVERSARY.md) catches alone | `cargo kit mutants --scenario adversary` |
 | a correct alternative pass | `cargo kit variants --only small-chunks --seeds 10` |
 | the reference pass | `cargo labs soak lab2a --seeds 100` |
 | which tests catch each small mutation of selected functions | `cargo kit generated --only lab2a` |

@@ -89,7 +89,7 @@ impl Summary {
             return String::new();
         }
         let mut out = String::from(
-            "\n## Generated bugs\n\nThe bugs below were written by people who know the tests. By contrast, `cargo \
+            "\n## Generated bugs\n\nThe bugs below were written by language models, most of which knew the tests. By contrast, `cargo \
              kit generated` applies every small mutation to the\nsolution's functions: a different comparison, a \
              removed statement, an off-by-one error. Some are harmless; `grading/harmless.toml`\nexplains why. The \
              tests should catch all the others.\n\n| part | caught | harmless | missed | share caught | commit |\n\
