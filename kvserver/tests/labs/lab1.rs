@@ -3,6 +3,7 @@
 
 mod retries;
 
+use crate::adversary;
 use crate::check::{check_value, describe, ok};
 use crate::client::{Client, connect};
 use crate::harness::simulate_lone;
@@ -52,6 +53,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab1_10_server_refuses", 5, &["K1", "K2"],
             "The server refuses every request immediately. The client pauses between retries, and eventually \
              reports that the operation did not take effect.", true, retries::refused),
+        scenario("lab1_11_adversary", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Every result is true, and every call returns.", true,
+            adversary::single_server),
     ]
 }
 

@@ -5,6 +5,7 @@ mod small_clusters;
 mod timeouts;
 mod waiting;
 
+use crate::adversary::replicated;
 use crate::check::{check_value, ok};
 use crate::cluster::Cluster;
 use crate::faults::{ALL, Fault};
@@ -108,6 +109,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A client can reach only one of two servers, and uses that one.", true, small_clusters::two_servers),
         scenario("lab3a_33_slow_network", 0, "the course's design", &["K4"],
             "Messages take up to 15 ms. A forwarded request completes without being retried.", true, small_clusters::far_apart),
+        scenario("lab3a_34_adversary", 4, "§8", &["K2", "K3", "K4", "K5", "K6"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Every result is true, every call returns, and no work keeps growing.", true,
+            |seed| replicated::run(seed, "lab3a_34_adversary", false)),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! Lab 3B: snapshots of the service.
 
+use crate::adversary::replicated;
 use crate::check::{check_value, ok};
 use crate::cluster::{Cluster, RawClient};
 use crate::faults::{ALL, Fault};
@@ -49,6 +50,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3b_10_many_sessions", 2, "§7", &["K5", "L12"],
             "Ten clients retry their writes after the servers have restarted from snapshots. None of the writes may \
              be executed again.", true, many_sessions),
+        scenario("lab3b_11_adversary", 4, "§7", &["K5", "K6", "L10"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Servers take and restore snapshots meanwhile.", true,
+            |seed| replicated::run(seed, "lab3b_11_adversary", true)),
     ]
 }
 

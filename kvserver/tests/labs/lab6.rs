@@ -3,7 +3,7 @@
 //! The scenarios never send a command of their own, because the steps of a move are the student's choice. To test
 //! duplicates and delays, they hold back and repeat the commands that the student's code sent.
 
-pub(crate) mod adversary;
+mod adversary;
 mod clients;
 mod controllers;
 mod crash_points;

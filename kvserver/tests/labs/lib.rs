@@ -26,9 +26,5 @@ pub fn main() -> ExitCode {
 
 /// All scenarios of labs 1, 3, 5 and 6, grouped by part and ordered by difficulty.
 fn scenarios() -> Vec<scenario::Scenario> {
-    let labs =
-        [lab1::scenarios(), lab3a::scenarios(), lab3b::scenarios(), lab5::scenarios(), lab6::scenarios()];
-    let mut all = [labs.concat(), adversary::scenarios()].concat();
-    all.sort_by_key(|scenario| scenario.part);
-    all
+    [lab1::scenarios(), lab3a::scenarios(), lab3b::scenarios(), lab5::scenarios(), lab6::scenarios()].concat()
 }

@@ -12,40 +12,18 @@ use labrpc::schema::{Action, Node};
 use monitors::raft::{Conduct, show};
 use raft::core::{Durability, NotLeader, Role, Server};
 use raft::{ProposeError, Raft};
-use scenario::{Run, Scenario, ScenarioResult, unmet};
+use scenario::{Run, ScenarioResult, unmet};
 use std::cell::Cell;
 use std::rc::Rc;
 
 /// The parts, each of which adds to what the adversary may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Part {
+pub(crate) enum Part {
     Elections,
     Replication,
     Persistence,
     Snapshots,
     Membership,
-}
-
-/// Returns one scenario for each part.
-#[rustfmt::skip]
-pub(crate) fn scenarios() -> Vec<Scenario> {
-    let sentence = "An adversary injects faults right after events, and holds messages back. Whenever it stops, the cluster \
-        recovers, answers every request, and does no unnecessary work.";
-    let scenario = |name: &'static str, points, source, rules, run| {
-        Scenario { name, part: &name[..5], sentence, source, points, rules, seeded: true, run }
-    };
-    vec![
-        scenario("lab2a_29_adversary", 2, "§5.2", &["E3", "E4", "E6"],
-            |seed| run(seed, "lab2a_29_adversary", Part::Elections)),
-        scenario("lab2b_24_adversary", 2, "§5.3", &["L2", "L3", "L5"],
-            |seed| run(seed, "lab2b_24_adversary", Part::Replication)),
-        scenario("lab2c_14_adversary", 2, "§5.6", &["D1", "L9"],
-            |seed| run(seed, "lab2c_14_adversary", Part::Persistence)),
-        scenario("lab2d_16_adversary", 2, "§7", &["L10", "L12"],
-            |seed| run(seed, "lab2d_16_adversary", Part::Snapshots)),
-        scenario("lab4a_30_adversary", 5, "§6", &["M1", "M2", "M3"],
-            |seed| run(seed, "lab4a_30_adversary", Part::Membership)),
-    ]
 }
 
 /// The size of the cluster for each seed. Small ones are quicker, and most bugs need only three servers.
@@ -61,7 +39,7 @@ struct Game {
     administrators: Option<Administrators>,
 }
 
-fn run(seed: u64, name: &'static str, part: Part) -> Run {
+pub(crate) fn run(seed: u64, name: &'static str, part: Part) -> Run {
     let dice = Dice::new(seed, name);
     let voters = SIZES[(seed.wrapping_add(part as u64) % 10) as usize];
     let has_members = part == Part::Membership;

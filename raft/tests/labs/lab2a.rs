@@ -1,5 +1,6 @@
 //! Lab 2A: elections, with pre-vote, check-quorum and heartbeats.
 
+use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::cluster::SERVICE;
 use crate::explore::explored;
@@ -105,6 +106,10 @@ fn simulations() -> Vec<Scenario> {
         scenario("lab2a_22_lossy_network", 0, "§5.1", &["E3", "E4", "E6"],
             "Five servers elect leaders despite disconnections on a network that loses, duplicates and reorders \
              messages.", lossy_network),
+        scenario("lab2a_29_adversary", 2, "§5.2", &["E3", "E4", "E6"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Whenever it stops, there is a leader again.",
+            |seed| adversary::run(seed, "lab2a_29_adversary", Part::Elections)),
     ]
 }
 

@@ -2,6 +2,7 @@
 
 mod backup;
 
+use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
 use crate::explore::explored;
@@ -77,6 +78,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_23_even_split", 1, "§5.3", &["L3", "L5"],
             "When four servers are split into two halves, neither half commits a command; when the partition heals, \
              commits resume.", halves),
+        scenario("lab2b_24_adversary", 2, "§5.3", &["L2", "L3", "L5"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Whenever it stops, all logs converge.",
+            |seed| adversary::run(seed, "lab2b_24_adversary", Part::Replication)),
         explored!("lab2b", "lab2b_17_all_message_orders", "log", 0, "Figure 3",
             "With two servers and one command, logs match and committed entries are preserved, regardless of \
              message order, loss, delay or duplication."),

@@ -1,5 +1,6 @@
 //! Lab 2C: persistence.
 
+use crate::adversary::{self, Part};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::explore::explored;
@@ -54,6 +55,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         explored!("lab2c", "lab2c_13_all_crashes_in_replication", "disks", 1, "Figure 2",
             "With one command and a crash after any write, committed entries are durable on a majority, regardless \
              of the order of messages and syncs."),
+        scenario("lab2c_14_adversary", 2, "§5.6", &["D1", "L9"],
+            "An adversary injects faults right after events, and holds messages back. \
+             It also crashes servers.", true,
+            |seed| adversary::run(seed, "lab2c_14_adversary", Part::Persistence)),
     ]
 }
 

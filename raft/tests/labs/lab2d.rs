@@ -1,5 +1,6 @@
 //! Lab 2D: snapshots.
 
+use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
 use crate::explore::explored;
@@ -62,6 +63,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2d_15_large_snapshot_unreliable", 0, "§7", &["L10"],
             "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have arrived \
              are not sent again. A late chunk of an older snapshot does not stall a transfer.", long_unreliable),
+        scenario("lab2d_16_adversary", 2, "§7", &["L10", "L12"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Servers take and send snapshots meanwhile.",
+            |seed| adversary::run(seed, "lab2d_16_adversary", Part::Snapshots)),
     ]
 }
 

@@ -4,6 +4,7 @@ mod bad_timing;
 mod joining;
 mod requests;
 
+use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
@@ -105,6 +106,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The leader is disconnected while a server joins: an existing learner remains a learner.", joining::learner_stays),
         script!("lab4a", "lab4a_29_timeout_now_to_learner", "no_vote", 0, "§6", &[],
             "A non-voter receives TimeoutNow: it remains a follower."),
+        scenario("lab4a_30_adversary", 5, "§6", &["M1", "M2", "M3"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Administrators ask for any change, and act on the answers.",
+            |seed| adversary::run(seed, "lab4a_30_adversary", Part::Membership)),
     ]
 }
 

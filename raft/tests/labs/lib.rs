@@ -42,7 +42,5 @@ pub fn main() -> ExitCode {
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub fn scenarios() -> Vec<scenario::Scenario> {
     let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
-    let mut all = [lab2.concat(), lab4a::scenarios(), lab4b::scenarios(), adversary::scenarios()].concat();
-    all.sort_by_key(|scenario| scenario.part);
-    all
+    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()
 }

@@ -36,7 +36,7 @@ struct Game {
     repeats: bool,
 }
 
-pub(super) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
+pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
     let dice = Dice::new(seed, name);
     let log_bytes = has_snapshots.then(|| dice.pick(&[300, 1_000]));
     let limits = Limits {

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// How many controllers run at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Controllers {
+pub(super) enum Controllers {
     None,
     One,
     /// They also crash and are cut off.
@@ -35,7 +35,7 @@ struct Game {
     stragglers: Rc<RefCell<Vec<Node>>>,
 }
 
-pub(crate) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
+pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
     let dice = Rc::new(Dice::new(seed, name));
     // Groups of one server keep a run short, and leave more time for what is new in this lab.
     let (groups, servers_per_group) = if seed % 5 == 3 { (3, 3) } else { (4, 1) };

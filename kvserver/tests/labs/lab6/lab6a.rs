@@ -1,6 +1,7 @@
 //! Lab 6A: assigning shards and routing operations. No shard moves.
 
 use super::DESIGN;
+use super::adversary::{self, Controllers};
 use super::clients::{GRACE, Workload, append, get};
 use super::world::{G1, G2, G3, Setup, config, simulate};
 use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig, rebalance};
@@ -39,6 +40,10 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             gives_up),
         scenario("lab6a_10_lossy", 1, &["G2", "K4", "K6"],
             "Five clients use three groups on a lossy network.", lossy),
+        scenario("lab6a_11_adversary", 2, &["G1", "K6"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Clients begin with outdated layouts.",
+            |seed| adversary::run(seed, "lab6a_11_adversary", Controllers::None)),
     ]
 }
 

@@ -1,6 +1,7 @@
 //! Lab 6B: moving shards, with one controller that never fails.
 
 use super::DESIGN;
+use super::adversary::{self, Controllers};
 use super::clients::{Client, Workload, append, get};
 use super::controllers::{Running, Task};
 use super::world::{G1, G2, G3, Setup, World, simulate};
@@ -55,6 +56,10 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6b_15_ten_clients_lossy", 2, &["G2", "G5", "K4", "K6"],
             "Ten clients keep working while groups join and leave, on a lossy network and with crashing leaders.",
             |seed| busy(seed, "lab6b_15_ten_clients_lossy", 10, true)),
+        scenario("lab6b_16_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Groups join, leave and shut down meanwhile.",
+            |seed| adversary::run(seed, "lab6b_16_adversary", Controllers::One)),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! Lab 6C: controllers that crash, are cut off, and run at the same time.
 
+use super::adversary::{self, Controllers};
 use super::clients::Workload;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
@@ -44,6 +45,10 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6c_10_everything", 1, &["G2", "G4", "G5", "K6"],
             "Five clients keep working while controllers are cut off, are replaced and return, on a lossy network.",
             |seed| partitions(seed, "lab6c_10_everything", 5, true)),
+        scenario("lab6c_11_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
+            "An adversary injects faults right after events, and holds messages back. \
+             Controllers crash or are cut off after any of their calls.",
+            |seed| adversary::run(seed, "lab6c_11_adversary", Controllers::Many)),
     ]
 }
 
