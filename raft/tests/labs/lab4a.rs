@@ -3,9 +3,9 @@
 mod bad_timing;
 mod joining;
 mod requests;
+mod transfers;
 
 use crate::adversary::{self, Part};
-use crate::check::record_measurement;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -15,7 +15,6 @@ use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Role, Server};
 use scenario::{Run, Scenario, ScenarioResult, list, unmet};
-use std::time::Duration;
 
 const MAX_ELECTION_MS: u64 = 5_000;
 /// The maximum time in virtual milliseconds for which a leadership transfer may stall deliveries: the minimum election
@@ -46,10 +45,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              one is refused.", two_administrators),
         scenario("lab4a_07_transfer", 4, "thesis §3.10", &["E4"],
             "The leader transfers leadership to each server in turn, without waiting for an election \
-             timeout and without losing a command.", transfer),
+             timeout and without losing a command.", transfers::transfer),
         scenario("lab4a_08_transfer_to_unreachable", 3, "thesis §3.10", &["E4"],
             "A leadership transfer to an unreachable server fails: the old leader remains the leader and \
-             delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfer_to_laggard),
+             delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfers::transfer_to_laggard),
         scenario("lab4a_09_leader_disconnected", 4, "§6", &["M1", "M2", "M3"],
             "The leader is disconnected at each step of a membership change: the next leader completes or \
              reverts the change.", leader_cut),
@@ -231,104 +230,6 @@ fn two_administrators(seed: u64) -> Run {
         let all: Vec<Server> = wanted.voters().iter().copied().collect();
         cluster.await_members(&all, wanted).await?;
         cluster.agree(b"after", &all).await
-    })
-}
-
-fn transfer(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_07_transfer", 3, 3), async |cluster| {
-        let all = cluster.all();
-        cluster.agree(b"before", &all).await?;
-        let mut longest = 0;
-        for round in 0..9u8 {
-            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
-            let to = Server(1 + (leader.0 + round % 2) % 3);
-            let began = cluster.sim.now();
-            // The successor does not have these commands yet when the transfer is requested.
-            let (name, count) = (format!("just before {round}: "), 5);
-            cluster.propose_all(leader, &name, count).await;
-            let handed = cluster.transfer_at(leader, to).await?;
-            let (now, _) = cluster.await_leader(&all, MAX_TRANSFER_MS).await?;
-            if handed.is_err() || now != to {
-                return Err(unmet(
-                    "thesis §3.10",
-                    format!(
-                        "{leader} was asked to transfer leadership to {to}, which was reachable, but the \
-                         result was {handed:?}, and {now} is the leader."
-                    ),
-                    format!("{leader} should have sent {to} a TimeoutNow message."),
-                    cluster.last_records(&[leader, to]),
-                ));
-            }
-            cluster.agree(format!("after {round}").as_bytes(), &all).await?;
-            if cluster.never_delivered(&format!("{name}{count}"), "").is_ok() {
-                return Err(unmet(
-                    "thesis §3.10",
-                    format!(
-                        "{leader} accepted {count} commands and transferred leadership to {to}, but the \
-                         commands were never delivered."
-                    ),
-                    format!("{leader} should have sent {to} its whole log before TimeoutNow."),
-                    cluster.last_records(&[leader, to]),
-                ));
-            }
-            longest = longest.max((cluster.sim.now() - began).as_millis() as u64);
-        }
-        record_measurement(
-            "virtual ms until a command is delivered during a leadership transfer",
-            longest,
-            MAX_TRANSFER_MS,
-        );
-        Ok(())
-    })
-}
-
-fn transfer_to_laggard(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_08_transfer_to_unreachable", 3, 3), async |cluster| {
-        let all = cluster.all();
-        cluster.agree(b"before", &all).await?;
-        let (leader, term) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
-        let laggard = cluster.others(&[leader])[0];
-        cluster.isolate(laggard);
-        let rest = cluster.others(&[laggard]);
-        cluster.agree(b"missed", &rest).await?;
-        let (asked, began) = (cluster.transfer_at(leader, laggard), cluster.sim.now());
-        let waits = cluster.propose(leader, b"waits for the outcome");
-        let (handed, place) = tokio::join!(asked, waits);
-        let (handed, took) = (handed?, cluster.sim.now() - began);
-        if handed.is_ok() || place.is_none() || took > Duration::from_millis(MAX_TRANSFER_MS) {
-            return Err(unmet(
-                "thesis §3.10",
-                format!(
-                    "{leader} was asked to transfer leadership to {laggard}, which was unreachable. The \
-                     result was {handed:?} after {} ms, and a command proposed in the meantime {}.",
-                    took.as_millis(),
-                    if place.is_some() { "was accepted" } else { "was refused" }
-                ),
-                format!(
-                    "{leader} should have given up after one election timeout, and should have remained \
-                    the leader."
-                ),
-                cluster.last_records(&[leader]),
-            ));
-        }
-        cluster.hold_leader(&rest, (leader, term), 1_000).await?;
-        cluster.rejoin(laggard);
-        // The server is reachable again, but is missing an entry.
-        let handed = cluster.transfer_at(leader, laggard).await?;
-        let (now, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
-        if handed.is_ok() && now != laggard {
-            return Err(unmet(
-                "thesis §3.10",
-                format!(
-                    "{leader} transferred leadership to {laggard}, which was missing an entry, and now \
-                    {now} is the leader."
-                ),
-                format!("{leader} should have sent {laggard} the missing entry before TimeoutNow."),
-                cluster.last_records(&[leader, laggard]),
-            ));
-        }
-        cluster.await_convergence(&all, MAX_ELECTION_MS).await?;
-        bad_timing::late_timeout_now(&cluster).await
     })
 }
 

@@ -197,7 +197,7 @@ fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Na
         if names.parts.iter().any(|part| is_in(part, name)) {
             parts.push((name, points, tests, item.span()));
         } else {
-            rubric.points.insert(name.to_owned(), points);
+            rubric.points.insert(scenario::current_name(name).to_owned(), points);
         }
     }
     parts.sort_by_key(|(name, ..)| !names.is_part(name));
