@@ -293,16 +293,16 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
     let exe = std::env::current_exe()?;
     std::fs::create_dir_all(&folder)?;
     let socket = folder.join("cores");
-    let mut cores = Command::new(&exe).args(["--raftlab", "cores"]).arg(&socket).spawn();
-    let mut command = Command::new(exe);
+    let mut command = Command::new(&exe);
     command.args(["--raftlab", "run"]);
+    let mut cores = None;
     if cfg!(target_os = "linux") {
+        cores = Some(Command::new(&exe).args(["--raftlab", "cores"]).arg(&socket).spawn()?);
         command.arg("--cores").arg(&socket);
     }
     command.args(["--seed", "7", "--jobs", "2", "--names", &names.join(","), "--trace-dir"]).arg(&folder);
     let status = command.output()?;
-    if let Ok(cores) = &mut cores {
-        // On other platforms, the process has already exited.
+    if let Some(cores) = &mut cores {
         let _ = cores.kill();
         let _ = cores.wait();
     }

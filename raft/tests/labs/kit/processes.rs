@@ -8,13 +8,12 @@ use labrpc::schema::{Event, Header, Node, Record, Stamp};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tokio::net::TcpSocket;
 use tracecheck::read::Reader;
 use tracecheck::{Offline, Verdict};
 
@@ -61,7 +60,7 @@ fn kill_and_restart_leader(cluster: &mut Cluster) -> anyhow::Result<()> {
 struct Server {
     address: SocketAddr,
     process: Option<(Child, ChildStdin)>,
-    told_to_stop: bool,
+    stop_requested: bool,
     /// How many times the server was started or killed. Lines from an earlier start are ignored.
     starts: u32,
     applied: Vec<(u64, String)>,
@@ -78,30 +77,22 @@ struct Cluster {
     nodes: Vec<Server>,
     output: Receiver<OutputLine>,
     output_sender: Sender<OutputLine>,
-    /// Reserves the ports: the sockets are bound but not listening.
-    _ports: Vec<TcpSocket>,
 }
 
 impl Cluster {
     fn start() -> anyhow::Result<Cluster> {
         let mut nodes = Vec::new();
-        let mut ports = Vec::new();
-        for _ in 0..SERVERS {
-            let socket = TcpSocket::new_v4()?;
-            socket.set_reuseaddr(true)?;
-            socket.bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
-            let address = socket.local_addr()?;
+        for address in labrpc::process::free_addresses(SERVERS)? {
             let applied = Vec::new();
             let answers = VecDeque::new();
-            nodes.push(Server { address, process: None, told_to_stop: false, starts: 0, applied, answers });
-            ports.push(socket);
+            nodes.push(Server { address, process: None, stop_requested: false, starts: 0, applied, answers });
         }
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH)?;
         let (output_sender, output) = channel();
         let folder = Some(tempfile::tempdir()?);
         let program = program()?;
         let started = since_1970.as_nanos();
-        let mut cluster = Cluster { folder, program, started, nodes, output, output_sender, _ports: ports };
+        let mut cluster = Cluster { folder, program, started, nodes, output, output_sender };
         (0..SERVERS).try_for_each(|number| cluster.start_server(number))?;
         Ok(cluster)
     }
@@ -191,7 +182,7 @@ impl Cluster {
 
     /// Returns an error if a server exited unexpectedly.
     fn check_all_alive(&mut self) -> anyhow::Result<()> {
-        let processes = self.nodes.iter_mut().map(|node| (node.told_to_stop, &mut node.process));
+        let processes = self.nodes.iter_mut().map(|node| (node.stop_requested, &mut node.process));
         for (number, (was_stopped, process)) in processes.enumerate() {
             let Some((child, _)) = process.as_mut().filter(|_| !was_stopped) else { continue };
             if let Ok(Some(status)) = child.try_wait() {
@@ -286,7 +277,7 @@ impl Cluster {
     /// Stops all servers and checks that they exit without an error.
     fn stop(&mut self) -> anyhow::Result<()> {
         for number in self.running() {
-            self.nodes[number].told_to_stop = true;
+            self.nodes[number].stop_requested = true;
             let input = self.nodes[number].process.as_mut().map(|(_, input)| input);
             let sent = input.map_or(Ok(()), |input| writeln!(input, "stop"));
             sent.with_context(|| format!("cannot write to s{}", number + 1))?;
