@@ -1,5 +1,6 @@
 //! The command line of `cargo labs`: commands, options and help texts.
 
+use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::ffi::OsString;
 use std::num::{NonZeroU64, NonZeroUsize};
@@ -378,27 +379,27 @@ pub struct UpgradeArguments {
     pub take: Vec<String>,
 }
 
-fn parse_level(text: &str) -> Result<u8, String> {
+fn parse_level(text: &str) -> anyhow::Result<u8> {
     let level = text.parse().ok().filter(|level| (1..=3).contains(level));
-    level.ok_or_else(|| "expected 1, 2 or 3".to_owned())
+    level.context("expected 1, 2 or 3")
 }
 
-fn parse_seed(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| "expected a whole number, 0 or greater, for example 7".to_owned())
+fn parse_seed(text: &str) -> anyhow::Result<u64> {
+    text.parse().map_err(|_| anyhow!("expected a whole number, 0 or greater, for example 7"))
 }
 
-fn parse_seed_count(text: &str) -> Result<NonZeroU64, String> {
-    text.parse().map_err(|_| "expected a whole number, 1 or greater, for example --seeds 10".to_owned())
+fn parse_seed_count(text: &str) -> anyhow::Result<NonZeroU64> {
+    text.parse().map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --seeds 10"))
 }
 
-fn parse_run_count(text: &str) -> Result<NonZeroU64, String> {
-    text.parse().map_err(|_| "expected a whole number, 1 or greater, for example --runs 600".to_owned())
+fn parse_run_count(text: &str) -> anyhow::Result<NonZeroU64> {
+    text.parse().map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --runs 600"))
 }
 
-fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
-    text.parse().map_err(|_| "expected a whole number, 1 or greater, for example --jobs 2".to_owned())
+fn parse_jobs(text: &str) -> anyhow::Result<NonZeroUsize> {
+    text.parse().map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --jobs 2"))
 }
 
-fn parse_millis(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| "expected a whole number of milliseconds, for example --auto 4000".to_owned())
+fn parse_millis(text: &str) -> anyhow::Result<u64> {
+    text.parse().map_err(|_| anyhow!("expected a whole number of milliseconds, for example --auto 4000"))
 }

@@ -9,18 +9,18 @@ pub struct CliError {
     /// 1 if something failed, 2 if the command was used incorrectly.
     pub code: u8,
     /// What is wrong and what to do about it, without a prefix.
-    pub sentence: String,
+    pub message: String,
 }
 
 impl CliError {
     /// Returns an error with exit code 1: something failed.
-    pub fn failed(sentence: impl Into<String>) -> CliError {
-        CliError { code: 1, sentence: sentence.into() }
+    pub fn failed(message: impl fmt::Display) -> CliError {
+        CliError { code: 1, message: format!("{message:#}") }
     }
 
     /// Returns an error with exit code 2: the command was used incorrectly.
-    pub fn usage(sentence: impl Into<String>) -> CliError {
-        CliError { code: 2, sentence: sentence.into() }
+    pub fn usage(message: impl fmt::Display) -> CliError {
+        CliError { code: 2, message: format!("{message:#}") }
     }
 
     /// Returns the exit code for the process.
@@ -31,11 +31,17 @@ impl CliError {
 
 impl fmt::Display for CliError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
+        f.write_str(&self.message)
     }
 }
 
 impl std::error::Error for CliError {}
+
+impl From<anyhow::Error> for CliError {
+    fn from(error: anyhow::Error) -> CliError {
+        CliError::failed(error)
+    }
+}
 
 /// Exits silently when the output is closed, for example by `| head`. The exit code is non-zero because the unprinted
 /// output might have reported a failure.

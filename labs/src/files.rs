@@ -3,6 +3,7 @@
 //! Never touches build artifacts or repository history.
 
 use crate::git::Git;
+use anyhow::{Context, bail};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -18,7 +19,7 @@ pub const COPIES_DIR: &str = ".copies";
 /// # Errors
 /// Returns an error if git refuses to read the checkout or a file cannot be read. There is no fallback to listing all
 /// files, because ignored files may be private.
-pub fn read_workspace(root: &Path) -> Result<Files, String> {
+pub fn read_workspace(root: &Path) -> anyhow::Result<Files> {
     let paths = if in_checkout(root) { listed_by_git(root)? } else { None };
     read(root, paths.map_or_else(|| paths_below(root), Ok)?)
 }
@@ -27,14 +28,14 @@ pub fn read_workspace(root: &Path) -> Result<Files, String> {
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> Result<Files, String> {
+pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> anyhow::Result<Files> {
     let mut files = Files::new();
     for path in paths {
         match std::fs::read(root.join(&path)) {
             Ok(bytes) => drop(files.insert(path, bytes)),
             // Git still lists deleted files until the deletion is staged.
             Err(why) if why.kind() == std::io::ErrorKind::NotFound => {}
-            Err(why) => return Err(format!("cannot read {path}: {why}")),
+            Err(why) => bail!("cannot read {path}: {why}"),
         }
     }
     Ok(files)
@@ -49,9 +50,9 @@ fn in_checkout(root: &Path) -> bool {
 
 /// Returns the tracked files and the new files that are not ignored; `None` in a directory that the surrounding
 /// checkout ignores.
-fn listed_by_git(root: &Path) -> Result<Option<Vec<String>>, String> {
+fn listed_by_git(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
     let paths = Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-    let paths = paths.map_err(|why| format!("cannot list the files of {}: {why}", root.display()))?;
+    let paths = paths.with_context(|| format!("cannot list the files of {}", root.display()))?;
     Ok(paths.iter().any(|path| path == "Cargo.toml").then_some(paths))
 }
 
@@ -59,9 +60,9 @@ fn listed_by_git(root: &Path) -> Result<Option<Vec<String>>, String> {
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read.
-pub fn paths_below(root: &Path) -> Result<Vec<String>, String> {
+pub fn paths_below(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut paths = Vec::new();
-    walk(root, "", &mut paths).map_err(|why| format!("cannot read {}: {why}", root.display()))?;
+    walk(root, "", &mut paths).with_context(|| format!("cannot read {}", root.display()))?;
     Ok(paths)
 }
 
@@ -70,11 +71,11 @@ pub fn paths_below(root: &Path) -> Result<Vec<String>, String> {
 ///
 /// # Errors
 /// Returns an error if a file cannot be deleted or written.
-pub fn mirror(files: &Files, directory: &Path) -> Result<(), String> {
+pub fn mirror(files: &Files, directory: &Path) -> anyhow::Result<()> {
     if directory.exists() {
         for path in paths_below(directory)?.iter().filter(|path| !files.contains_key(*path)) {
             std::fs::remove_file(directory.join(path))
-                .map_err(|why| format!("cannot delete {path} in {}: {why}", directory.display()))?;
+                .with_context(|| format!("cannot delete {path} in {}", directory.display()))?;
         }
     }
     write(files, directory)
@@ -99,7 +100,7 @@ fn walk(root: &Path, below: &str, paths: &mut Vec<String>) -> std::io::Result<()
 ///
 /// # Errors
 /// Returns an error if a file cannot be written.
-pub fn write(files: &Files, directory: &Path) -> Result<(), String> {
+pub fn write(files: &Files, directory: &Path) -> anyhow::Result<()> {
     for (path, bytes) in files {
         let target = directory.join(path);
         if std::fs::read(&target).is_ok_and(|there| there == *bytes) {
@@ -107,7 +108,7 @@ pub fn write(files: &Files, directory: &Path) -> Result<(), String> {
         }
         let parent = target.parent().unwrap_or(directory);
         let written = std::fs::create_dir_all(parent).and_then(|()| std::fs::write(&target, bytes));
-        written.map_err(|why| format!("cannot write {}: {why}", target.display()))?;
+        written.with_context(|| format!("cannot write {}", target.display()))?;
     }
     Ok(())
 }

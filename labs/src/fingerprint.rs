@@ -5,6 +5,7 @@
 //! scripts and lists. Any other change does. Cargo.lock is excluded because most of it does not affect a run.
 
 use crate::files::Files;
+use anyhow::{Context, anyhow};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -50,7 +51,7 @@ const KIT_DIRS: [&str; 8] = [
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
-pub fn code(files: &Files) -> Result<String, String> {
+pub fn code(files: &Files) -> anyhow::Result<String> {
     hash_files(files, |path| is_in(path, &CODE_DIRS) && !is_in(path, &EXCLUDED))
 }
 
@@ -58,7 +59,7 @@ pub fn code(files: &Files) -> Result<String, String> {
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
-pub fn kit(files: &Files) -> Result<String, String> {
+pub fn kit(files: &Files) -> anyhow::Result<String> {
     hash_files(files, |path| is_in(path, &KIT_DIRS) && !is_in(path, &EXCLUDED))
 }
 
@@ -82,12 +83,12 @@ pub fn packages(files: &Files) -> Vec<String> {
 }
 
 /// Returns the hash of the `wanted` files. Only `.rs`, `.script` and `.toml` files count.
-pub fn hash_files(files: &Files, wanted: impl Fn(&str) -> bool) -> Result<String, String> {
+pub fn hash_files(files: &Files, wanted: impl Fn(&str) -> bool) -> anyhow::Result<String> {
     let mut hash = Xxh3::new();
     for (path, bytes) in files.iter().filter(|(path, _)| wanted(path)) {
         let text = String::from_utf8_lossy(bytes);
         let normal = match path.rsplit_once('.').map(|(_, ending)| ending) {
-            Some("rs") => tokens(&text).map_err(|why| format!("{path} is not valid Rust: {why}"))?,
+            Some("rs") => tokens(&text).with_context(|| format!("{path} is not valid Rust"))?,
             Some("script" | "toml") => significant_lines(&text),
             _ => continue,
         };
@@ -100,8 +101,8 @@ pub fn hash_files(files: &Files, wanted: impl Fn(&str) -> bool) -> Result<String
 }
 
 /// Returns the tokens of the source, without documentation.
-pub fn tokens(source: &str) -> Result<String, String> {
-    let stream: TokenStream = source.parse().map_err(|why: proc_macro2::LexError| why.to_string())?;
+pub fn tokens(source: &str) -> anyhow::Result<String> {
+    let stream: TokenStream = source.parse().map_err(|error| anyhow!("{error}"))?;
     let mut out = String::new();
     write_tokens(stream, &mut out);
     Ok(out)

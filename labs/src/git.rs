@@ -2,6 +2,7 @@
 //!
 //! Never changes settings, runs hooks or prompts for input.
 
+use anyhow::{Context, anyhow, bail};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -48,7 +49,7 @@ impl Git {
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn head_commit(&self) -> Result<String, String> {
+    pub fn head_commit(&self) -> anyhow::Result<String> {
         self.run(&["describe", "--always", "--dirty", "--exclude=*"])
     }
 
@@ -56,7 +57,7 @@ impl Git {
     ///
     /// # Errors
     /// On failure, returns git's own error message, or the reason git could not be started.
-    pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
+    pub fn run(&self, arguments: &[&str]) -> anyhow::Result<String> {
         self.run_with_paths(arguments, &[])
     }
 
@@ -64,7 +65,7 @@ impl Git {
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> Result<String, String> {
+    pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> anyhow::Result<String> {
         let mut command = Command::new("git");
         command.current_dir(&self.directory).args(["-c", "core.hooksPath=.git/no-hooks"]).args(arguments);
         for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX"] {
@@ -75,25 +76,25 @@ impl Git {
             .envs(self.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|why| match why.kind() {
-            std::io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
-            _ => format!("cannot start git: {why}"),
+            std::io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
+            _ => anyhow!("cannot start git: {why}"),
         })?;
         let input: String = paths.iter().map(|path| format!("{path}\0")).collect();
         // Git may exit before it has read all input. Its error message then gives the reason.
         let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
-        let output = child.wait_with_output().map_err(|why| format!("cannot run git: {why}"))?;
+        let output = child.wait_with_output().context("cannot run git")?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).trim_end_matches('\n').to_owned());
         }
         let said = String::from_utf8_lossy(&output.stderr);
-        Err(format!("git {} failed: {}", arguments.first().unwrap_or(&""), said.trim()))
+        bail!("git {} failed: {}", arguments.first().unwrap_or(&""), said.trim())
     }
 
     /// Runs a git command that prints NUL-terminated paths.
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn paths(&self, arguments: &[&str]) -> Result<Vec<String>, String> {
+    pub fn paths(&self, arguments: &[&str]) -> anyhow::Result<Vec<String>> {
         let listed = self.run(arguments)?;
         Ok(listed.split('\0').filter(|path| !path.is_empty()).map(str::to_owned).collect())
     }

@@ -56,7 +56,7 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
     let Schedule { test, seed, cause, plan, .. } = &schedule;
     let (suites, kit) = suites(arguments, test)?;
     let (suite, test) = run::find_scenario(&suites, test)
-        .map_err(|error| CliError { sentence: format!("{place}: {error}"), ..error })?;
+        .map_err(|error| CliError { message: format!("{place}: {error}"), ..error })?;
     if let (Some(then), Some(now)) = (&schedule.kit, &kit)
         && then != now
     {

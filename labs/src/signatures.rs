@@ -4,6 +4,7 @@
 //! Students write whole files in crates whose other files belong to the kit. The two are compatible if the student's
 //! file exposes the same items, with the same types, as the kit's stub.
 
+use anyhow::anyhow;
 use proc_macro2::{Delimiter, Group, Punct, Spacing, TokenStream, TokenTree};
 use std::collections::BTreeMap;
 
@@ -23,8 +24,8 @@ pub struct Signature {
 ///
 /// # Errors
 /// Returns an error if the text is not valid Rust.
-pub fn interface(text: &str) -> Result<Interface, String> {
-    let tokens: TokenStream = text.parse().map_err(|why: proc_macro2::LexError| why.to_string())?;
+pub fn interface(text: &str) -> anyhow::Result<Interface> {
+    let tokens: TokenStream = text.parse().map_err(|error| anyhow!("{error}"))?;
     let mut offered = Interface::new();
     add_items(text, tokens, "", &mut offered);
     Ok(offered)

@@ -3,6 +3,7 @@
 //! In a parsed list, the parts are in course order with one entry each, and every path is relative, inside the
 //! workspace, and uses `/` as the separator.
 
+use anyhow::{Context, anyhow, bail};
 use serde::{Deserialize, Serialize};
 use std::path::{Component, Path};
 
@@ -40,28 +41,28 @@ pub struct Part {
 
 impl StudentFiles {
     /// Reads the list from the workspace at `root`.
-    pub fn load(root: &Path) -> Result<StudentFiles, String> {
+    pub fn load(root: &Path) -> anyhow::Result<StudentFiles> {
         let path = root.join(PATH);
-        let text = tracecheck::text::read(&path).map_err(|why| format!("cannot read {PATH}: {why}"))?;
+        let text = tracecheck::text::read(&path).with_context(|| format!("cannot read {PATH}"))?;
         StudentFiles::parse(&text)
     }
 
     /// Parses the list.
-    pub fn parse(text: &str) -> Result<StudentFiles, String> {
+    pub fn parse(text: &str) -> anyhow::Result<StudentFiles> {
         let list: StudentFiles =
-            toml_edit::de::from_str(text).map_err(|why| format!("{PATH}: {}", why.to_string().trim_end()))?;
+            toml_edit::de::from_str(text).map_err(|why| anyhow!("{PATH}: {}", why.to_string().trim_end()))?;
         let all: Vec<&Part> = list.all().collect();
         for (number, part) in all.iter().enumerate() {
             if all[..number].iter().any(|earlier| earlier.lab == part.lab) {
-                return Err(format!("{PATH}: duplicate part {}: use one table per part", part.lab));
+                bail!("{PATH}: duplicate part {}: use one table per part", part.lab);
             }
             for file in &part.files {
                 let inside = Path::new(file).components().all(|one| matches!(one, Component::Normal(_)));
                 if !inside || file.contains('\\') {
-                    return Err(format!(
+                    bail!(
                         "{PATH}: invalid path `{file}`; expected a path relative to the workspace root, \
                          with `/` as the separator"
-                    ));
+                    );
                 }
             }
         }
@@ -91,8 +92,8 @@ impl StudentFiles {
     ///
     /// # Errors
     /// If there is no such part, returns an error that lists the known parts.
-    pub fn position(&self, lab: &str) -> Result<usize, String> {
-        self.parts.iter().position(|part| part.lab == lab).ok_or_else(|| {
+    pub fn position(&self, lab: &str) -> anyhow::Result<usize> {
+        self.parts.iter().position(|part| part.lab == lab).with_context(|| {
             let known: Vec<&str> = self.parts.iter().map(|part| part.lab.as_str()).collect();
             format!("unknown part `{lab}`; known parts: {}", known.join(", "))
         })

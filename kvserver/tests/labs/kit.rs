@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
 }
 
 /// Oversized or unauthorized requests fail immediately. Other requests still succeed.
-fn refusals() -> Result<(), String> {
+fn refusals() -> anyhow::Result<()> {
     let run = simulate(1, Setup::new("kit_refusals", 3), async |cluster| {
         let mut client = cluster.client(Server(1));
         client.put("k", "small").await.expect("all servers are running");
@@ -40,7 +40,7 @@ fn refusals() -> Result<(), String> {
         client.stop();
         Ok(())
     });
-    if matches!(run.ending, Ending::Completed) { Ok(()) } else { Err(format!("{:?}", run.ending)) }
+    if matches!(run.ending, Ending::Completed) { Ok(()) } else { anyhow::bail!("{:?}", run.ending) }
 }
 
 /// Sends a message to s1 without a clerk. Returns the kind of error in the response, if one arrives within 100 ms.

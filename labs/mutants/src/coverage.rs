@@ -1,6 +1,7 @@
 //! Finds the blocks of code that a test enters. A change in any other block cannot affect the test.
 
 use crate::program::{COVERAGE_VAR, MUTANT_VAR, PROBE};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::targets::{Binary, Request, Seeds, Traces};
 use std::collections::BTreeSet;
@@ -22,15 +23,12 @@ pub fn blocks_covered_by(
     binary: &Binary,
     run: impl FnOnce(&Binary) -> Result<(), CliError>,
 ) -> Result<BTreeSet<String>, CliError> {
-    let folder = tempfile::tempdir()
-        .map_err(|why| CliError::failed(format!("cannot create a temporary file: {why}")))?;
+    let folder = tempfile::tempdir().context("cannot create a temporary file")?;
     let file = folder.path().join("marks");
     // The program creates no file if it enters none of the blocks.
-    std::fs::write(&file, "")
-        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
+    std::fs::write(&file, "").with_context(|| format!("cannot write {}", file.display()))?;
     let binary = binary.with_results(folder.path()).with_variable(MUTANT_VAR, &PROBE.to_string());
     run(&binary.with_variable(COVERAGE_VAR, &file.to_string_lossy()))?;
-    let marks = std::fs::read_to_string(&file)
-        .map_err(|why| CliError::failed(format!("cannot read {}: {why}", file.display())))?;
+    let marks = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     Ok(marks.lines().map(str::to_owned).collect())
 }

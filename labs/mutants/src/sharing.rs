@@ -10,6 +10,7 @@
 //! - Copies live outside the build directory. If their sources were inside it, Cargo would record the copy's paths and
 //!   miss later changes to the course.
 
+use anyhow::{Context, anyhow};
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -24,13 +25,13 @@ const EMBEDDED_FILE: &str = labs::student_files::PATH;
 ///
 /// # Errors
 /// Returns an error message if the directory cannot be written.
-pub fn copy_directory(root: &Path, name: &str) -> Result<PathBuf, String> {
+pub fn copy_directory(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let copies = root.join(files::COPIES_DIR);
     let place = copies.join(name);
     let made =
         std::fs::create_dir_all(&place).and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
     made.map_err(|why| {
-        format!("cannot write {}: {why}; check free disk space and permissions", place.display())
+        anyhow!("cannot write {}: {why}; check free disk space and permissions", place.display())
     })?;
     Ok(place)
 }
@@ -55,7 +56,7 @@ impl ModifiedPackages {
         files: &Files,
         differ: impl IntoIterator<Item = &'a str>,
         debug: &str,
-    ) -> Result<ModifiedPackages, String> {
+    ) -> anyhow::Result<ModifiedPackages> {
         let mut own = ModifiedPackages::default();
         for path in differ {
             if path == EMBEDDED_FILE {
@@ -100,7 +101,7 @@ impl ModifiedPackages {
     ///
     /// # Errors
     /// Returns an error message if a modification time cannot be read or set.
-    pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> Result<(), String> {
+    pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> anyhow::Result<()> {
         // Clippy checks every package again if the workspace's manifest is newer than its last run.
         let is_input = |path: &&String| path.ends_with(".rs") || path.contains("/src/") || *path == MANIFEST;
         for path in files.keys().filter(is_input) {
@@ -110,7 +111,7 @@ impl ModifiedPackages {
             let taken = std::fs::metadata(course.join(path))
                 .and_then(|there| there.modified())
                 .and_then(|time| File::options().append(true).open(copy.join(path))?.set_modified(time));
-            taken.map_err(|why| format!("cannot set the modification time of {path}: {why}"))?;
+            taken.with_context(|| format!("cannot set the modification time of {path}"))?;
         }
         Ok(())
     }
@@ -144,15 +145,15 @@ fn folder(path: &str, file: &str) -> Option<String> {
 ///
 /// # Errors
 /// Returns an error message if the manifest is missing or not valid TOML.
-pub fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, String> {
-    let bytes = files.get(path).ok_or_else(|| format!("{path} is missing from the workspace"))?;
-    String::from_utf8_lossy(bytes).parse().map_err(|why| format!("cannot read {path}: {why}"))
+pub fn parse_manifest(files: &Files, path: &str) -> anyhow::Result<DocumentMut> {
+    let bytes = files.get(path).with_context(|| format!("{path} is missing from the workspace"))?;
+    String::from_utf8_lossy(bytes).parse().with_context(|| format!("cannot read {path}"))
 }
 
 /// Returns the package name from this directory's manifest.
-fn name(files: &Files, folder: &str) -> Result<String, String> {
+fn name(files: &Files, folder: &str) -> anyhow::Result<String> {
     let path = format!("{folder}/{MANIFEST}");
     let manifest = parse_manifest(files, &path)?;
     let name = manifest.get("package").and_then(|package| package.get("name")?.as_str().map(str::to_owned));
-    name.ok_or_else(|| format!("{path} does not contain a package name"))
+    name.with_context(|| format!("{path} does not contain a package name"))
 }

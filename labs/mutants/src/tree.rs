@@ -6,6 +6,7 @@
 //! settings, because the runs would be slower.
 
 use crate::sharing::{self, ModifiedPackages};
+use anyhow::Context;
 use indicatif::ProgressBar;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -91,11 +92,11 @@ impl<'a> Tree<'a> {
     /// # Errors
     /// Returns an error if another command is using the copy, or it cannot be written.
     pub fn open(root: &Path, files: &'a Files) -> Result<Tree<'a>, CliError> {
-        let place = sharing::copy_directory(root, "mutants").map_err(CliError::failed)?;
+        let place = sharing::copy_directory(root, "mutants")?;
         let lock = lock(&place)?;
         let target = targets::directory(root);
         let workspace = Workspace { root: place.join("tree"), target_directory: Some(target) };
-        let course = files::read(root, files.keys().cloned()).map_err(CliError::failed)?;
+        let course = files::read(root, files.keys().cloned())?;
         let differ = sharing::differing_files(files, &course).into_iter().map(str::to_owned);
         let list = StudentFiles::load(root).map_err(CliError::usage)?;
         let differ = differ.chain(list.files().into_iter().map(str::to_owned)).collect();
@@ -119,7 +120,7 @@ impl<'a> Tree<'a> {
 
     /// Makes the copy identical to the workspace.
     fn mirror(&self) -> Result<(), CliError> {
-        files::mirror(self.files, &self.workspace.root).map_err(CliError::failed)?;
+        files::mirror(self.files, &self.workspace.root)?;
         self.copy_mtimes()
     }
 
@@ -132,9 +133,7 @@ impl<'a> Tree<'a> {
     /// Returns the packages that differ from the course when the copy contains these texts.
     fn modified_packages(&self, texts: &BTreeMap<String, String>) -> Result<ModifiedPackages, CliError> {
         let differ = self.differing_files.iter().chain(texts.keys()).map(String::as_str);
-        let own = ModifiedPackages::containing(self.files, differ, DEBUG)
-            .map_err(CliError::failed)?
-            .with_setting(DISTINCT);
+        let own = ModifiedPackages::containing(self.files, differ, DEBUG)?.with_setting(DISTINCT);
         Ok(if self.quick { own.with_setting("opt-level=0") } else { own })
     }
 
@@ -273,11 +272,11 @@ impl<'a> Tree<'a> {
         let now = SystemTime::now();
         for path in self.files.keys() {
             let file = File::options().append(true).open(self.workspace.root.join(path));
-            file.and_then(|file| file.set_modified(now)).map_err(|why| {
-                CliError::failed(format!(
+            file.and_then(|file| file.set_modified(now)).with_context(|| {
+                format!(
                     "cannot update the modification time of {path} in \
-                    the copy: {why}"
-                ))
+                    the copy"
+                )
             })?;
         }
         Ok(())
@@ -312,8 +311,8 @@ impl<'a> Tree<'a> {
 
 /// Locks this directory against other commands until the returned file is closed.
 fn lock(place: &Path) -> Result<File, CliError> {
-    let file = File::create(place.join("lock"))
-        .map_err(|why| CliError::failed(format!("cannot lock {}: {why}", place.display())))?;
+    let file =
+        File::create(place.join("lock")).with_context(|| format!("cannot lock {}", place.display()))?;
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(CliError::usage(format!(

@@ -48,16 +48,16 @@ impl MutatedProgram {
     /// # Errors
     /// Returns an error if the part is unknown or the code does not compile.
     pub fn open(workspace: &Workspace, part: &str, most: Option<usize>) -> Result<MutatedProgram, CliError> {
-        let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
+        let files = files::read_workspace(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let position = |lab: &str| list.parts.iter().position(|part| part.lab == lab);
         let all = sources.generate(|one| position(&one.lab) <= position(part))?;
         let all = select_changes(all, part, most.unwrap_or(usize::MAX));
         let Some(first) = all.first() else { return Err(unknown_part_error(&list, part)) };
-        let place = sharing::copy_directory(&workspace.root, "mutants").map_err(CliError::failed)?;
+        let place = sharing::copy_directory(&workspace.root, "mutants")?;
         let note = place.join(format!("{part}.json"));
-        let code = fingerprint::code(&files).map_err(CliError::failed)?;
+        let code = fingerprint::code(&files)?;
         let code = format!("{code}-{}-{FORMAT_VERSION}", all.len());
         if let Some((changes, suites)) = load_cached_build(&note, &code, &all) {
             return Ok(MutatedProgram {

@@ -6,6 +6,7 @@ use crate::maker::QuestionMaker;
 use crate::question::Question;
 use crate::script_question;
 use crate::steps::StepQuiz;
+use anyhow::Context;
 use labs::cli::StepArguments;
 use labs::error::CliError;
 use labs::targets::Workspace;
@@ -95,7 +96,7 @@ fn run_in_browser(mut maker: QuestionMaker, arguments: &Arguments) -> Result<Exi
     }
     let file = maker.folder().join("questions.json");
     std::fs::write(&file, serde_json::Value::from(questions).to_string())
-        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
+        .with_context(|| format!("cannot write {}", file.display()))?;
     labs::step::main(&StepArguments {
         what: None,
         seed: None,

@@ -8,6 +8,7 @@ use crate::changed::MutatedProgram;
 use crate::cli::HuntArguments;
 use crate::maker::QuestionMaker;
 use crate::question::{describe_change, format_diff};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files;
 use labs::step::convert_run;
@@ -49,9 +50,7 @@ pub struct PlantedBug {
 pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let part = &arguments.part;
-    let note = sharing::copy_directory(&workspace.root, "mutants")
-        .map_err(CliError::failed)?
-        .join(format!("hunt-{part}.txt"));
+    let note = sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
     if arguments.reveal {
         let text = std::fs::read_to_string(&note).map_err(|_| {
             CliError::usage(format!(
@@ -82,8 +81,7 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         format_diff(&planted.change, &maker.code().sources),
         planted.failing_tests.join(", ")
     );
-    std::fs::write(&note, revealed)
-        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", note.display())))?;
+    std::fs::write(&note, revealed).with_context(|| format!("cannot write {}", note.display()))?;
     plant(&workspace, &planted.change, maker.code(), &folder)?;
     println!(
         "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests fail because of \
@@ -128,7 +126,7 @@ fn plant(
     code: &MutatedProgram,
     folder: &Path,
 ) -> Result<(), CliError> {
-    let mut files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
+    let mut files = files::read_workspace(&workspace.root)?;
     files.insert(change.path.clone(), change.mutant.apply(code.sources.text(&change.path)).into_bytes());
     files::write(&files, folder).map_err(CliError::failed)
 }
@@ -224,7 +222,7 @@ fn compiles_without_warnings(
     change: &GeneratedMutant,
     code: &MutatedProgram,
 ) -> Result<bool, CliError> {
-    let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
+    let files = files::read_workspace(&workspace.root)?;
     let mut tree = Tree::open(&workspace.root, &files)?;
     let packages = BTreeSet::from([code.sources.package(&change.path)]);
     let own = code.sources.text(&change.path).to_owned();

@@ -4,6 +4,7 @@ use crate::changed::MutatedProgram;
 use crate::played::{Moment, ReplayedRun, Run, consequence, without_details};
 use crate::question::{Question, change_location};
 use crate::run::{RUN_TIMEOUT, Trace, with_folder};
+use anyhow::Context;
 use fastrand::Rng;
 use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
@@ -68,8 +69,7 @@ impl QuestionMaker {
     /// # Errors
     /// Returns an error if no temporary directory can be created.
     pub fn new(changed: MutatedProgram, part: &str, seed: u64) -> Result<QuestionMaker, CliError> {
-        let folder = TempDir::with_prefix("raftlab-quiz-")
-            .map_err(|why| CliError::failed(format!("cannot create a temporary directory: {why}")))?;
+        let folder = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
         let (asked, moments, accepted) = Default::default();
         Ok(QuestionMaker {
             changed,
@@ -216,7 +216,7 @@ impl QuestionMaker {
         let mut same = Run { script: None, ..run.clone() };
         if let Some((script, _)) = told.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS) {
             std::fs::write(&file, script.text())
-                .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
+                .with_context(|| format!("cannot write {}", file.display()))?;
             let trace = Trace::from_script(&code, &file)?;
             if trace.passed() {
                 (same.script, same.trace) = (Some((script, file)), trace);
@@ -246,7 +246,7 @@ impl QuestionMaker {
     ) -> Result<BTreeMap<usize, T>, CliError> {
         let (seen, queue) = (Mutex::new(BTreeMap::new()), Mutex::new(numbers.iter()));
         let time_limit = run.trace.time_limit();
-        let work = || {
+        let work = || -> Result<(), CliError> {
             loop {
                 let Some(&number) = queue.lock().expect("a worker thread panicked").next() else {
                     return Ok(());

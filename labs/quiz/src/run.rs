@@ -1,5 +1,6 @@
 //! A run of a test, with its trace.
 
+use anyhow::Context;
 use labs::error::CliError;
 use labs::targets::{Binary, Request, Seeds, Traces};
 use scenario::line::{RunLine, RunVerdict};
@@ -97,8 +98,7 @@ impl Trace {
 /// # Errors
 /// Returns an error if the directory cannot be created.
 pub(crate) fn with_folder(program: &Binary) -> Result<(TempDir, Binary), CliError> {
-    let folder = TempDir::with_prefix("raftlab-quiz-")
-        .map_err(|why| CliError::failed(format!("cannot create a temporary directory: {why}")))?;
+    let folder = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
     let program = program.with_results(folder.path());
     Ok((folder, program))
 }

@@ -9,6 +9,7 @@ use crate::played::ReplayedRun;
 use crate::question::{Moment, change_location, format_diff};
 use crate::run::Trace;
 use crate::what_next::table;
+use anyhow::Context;
 use labs::error::CliError;
 use labs::step::Script;
 use labs::targets::{Binary, Workspace};
@@ -43,9 +44,7 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
             "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
         )));
     }
-    let note = sharing::copy_directory(&workspace.root, "mutants")
-        .map_err(CliError::failed)?
-        .join(format!("script-{part}.json"));
+    let note = sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
     let mut maker = QuestionMaker::new(changed, part, arguments.seed())?;
     maker.with_scripts = true;
     if script.is_none() && !arguments.reveal {
@@ -78,7 +77,7 @@ fn ask(maker: &mut QuestionMaker, part: &str, note: &Path) -> Result<ExitCode, C
     let code = maker.code();
     let asked = ScriptQuestion { code: code.fingerprint.clone(), number, shown_in: moment.script };
     std::fs::write(note, serde_json::to_vec(&asked).unwrap_or_default())
-        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", note.display())))?;
+        .with_context(|| format!("cannot write {}", note.display()))?;
     println!(
         "What if your code had this change?\n\n{}\nWrite a script in which this change makes a server behave \
          differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script language is described in \

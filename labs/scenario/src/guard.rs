@@ -169,7 +169,7 @@ fn start<T: Send + 'static>(
         let protected = is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
         // The first use of the budget generates hash map keys.
         labrpc_interpose::hide_first_hash(|| labrpc_sim::with_budget(|| ()));
-        let result = panics::catch(act).map_err(GuardError::KitPanic);
+        let result = panics::catch(act);
         let result = GIVE_UP_REASON.take().map_or(result, |sentence| Err(GuardError::NoProgress(sentence)));
         drop(protected);
         labrpc_sim::count_turns(None);

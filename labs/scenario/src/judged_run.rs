@@ -9,6 +9,7 @@ use crate::report::{self, FailedRun};
 use crate::run::run;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::{rerun, thread_plan, trace_file};
+use anyhow::anyhow;
 use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};
 use tracecheck::Verdict;
@@ -165,7 +166,8 @@ fn passed(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRu
         Traces::Failing(_) | Traces::All(_) | Traces::File(_) => {}
     }
     match write_trace(traces, scenario, seed, &run, None) {
-        Some(Err(report)) => {
+        Some(Err(error)) => {
+            let report = error.to_string();
             // The run passed, but its trace was requested and is missing.
             let cause = Some(Cause {
                 kind: CauseKind::Trace,
@@ -201,13 +203,10 @@ fn failed(
 ) -> JudgedRun {
     let written = write_trace(traces, scenario, seed, &run, Some(failure));
     let verdict = if difference.is_some() { RunVerdict::NotReproducible } else { RunVerdict::Fail };
-    let trace = written.as_ref().map(|written| match written {
-        Ok(path) => Ok(trace_file::display(path)),
-        Err(sentence) => Err(sentence.clone()),
-    });
+
     let (difference, command) = (difference.as_deref(), thread_plan::command());
     let command = command.as_deref();
-    let failed = FailedRun { scenario, seed, run: &run, difference, command, trace };
+    let failed = FailedRun { scenario, seed, run: &run, difference, command, trace: written.as_ref() };
     let report = report::render(&failed, failure);
     let rule = failure.rule.map(str::to_owned);
     let (kind, loses_data) = (failure.kind, failure.loses_data);
@@ -230,7 +229,7 @@ fn write_trace(
     seed: u64,
     run: &Run,
     failure: Option<&Failure>,
-) -> Option<Result<PathBuf, String>> {
+) -> Option<anyhow::Result<PathBuf>> {
     if run.records.is_empty() && failure.is_none() {
         // A scenario without servers, such as one that measures memory, produces no records to judge.
         return None;
@@ -240,12 +239,12 @@ fn write_trace(
         Traces::Failing(directory) | Traces::All(directory) => trace_path(directory, scenario, seed),
         Traces::File(path) => path.clone(),
     };
-    Some(match trace_file::write(&path, run, failure) {
-        Ok(()) => Ok(path),
-        Err(why) => Err(format!(
-            "Cannot write the trace to {}: {why}. Choose another directory with RAFTLAB_TRACE_DIR or \
+    if let Err(error) = trace_file::write(&path, run, failure) {
+        return Some(Err(anyhow!(
+            "Cannot write the trace to {}: {error}. Choose another directory with RAFTLAB_TRACE_DIR or \
              --trace-dir.",
             path.display()
-        )),
-    })
+        )));
+    }
+    Some(Ok(path))
 }

@@ -56,12 +56,13 @@ mod trials;
 mod watchdog;
 mod world;
 
+use anyhow::anyhow;
 use no_match::NoMatch;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 pub use labrpc_interpose::{Stuck, total_allocated};
-pub use labrpc_sim::{Abort, Fault, Misuse, Plan};
+pub use labrpc_sim::{Abort, Fault, Misuse, Plan, run_standalone};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;
 pub use packages::{PROJECTS_DIR, packages_with_part};
@@ -71,7 +72,7 @@ pub use renamed::current_name;
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
 pub use text::{list, shell_word};
-pub use thread_errors::{StuckThread, run_unsimulated};
+pub use thread_errors::{StuckThread, describe_abort};
 pub use tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 pub use trials::ExtraTest;
 pub use world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
@@ -124,7 +125,7 @@ pub fn serve_cores(answer: fn() -> RequestHandler) -> ExitCode {
                 output::reserve_stdout();
                 process::serve(socket, answer)
             }
-            _ => Err("invalid arguments; usage: --raftlab cores SOCKET".to_owned()),
+            _ => Err(anyhow!("invalid arguments; usage: --raftlab cores SOCKET")),
         };
         machine::exit_code(served)
     })
@@ -136,8 +137,8 @@ fn initialize_and_run(act: impl FnOnce() -> u8) -> ExitCode {
     panics::install_hook();
     student_log::install();
     labrpc_sim::prefer_student_files(|file| STUDENT_FILES.contains(&format!("\"{file}\"")));
-    if let Err(sentence) = watchdog::read_environment() {
-        eprintln!("error: {sentence}");
+    if let Err(error) = watchdog::read_environment() {
+        eprintln!("error: {error:#}");
         return ExitCode::from(2);
     }
     labrpc_interpose::end_program(act())
@@ -149,7 +150,7 @@ fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Optio
     report::SUPPORTS_STEP.store(tools.is_some(), Ordering::Relaxed);
     if let Some(rest) = arguments.strip_prefix(&["--raftlab".to_owned()]) {
         output::reserve_stdout();
-        return machine::main(scenarios, tools, rest);
+        return machine::exit_code(machine::main(scenarios, tools, rest));
     }
     let arguments = trials::arguments();
     let names =

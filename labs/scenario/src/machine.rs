@@ -12,6 +12,7 @@ use crate::shrink::shrink;
 use crate::tools::Tools;
 use crate::trials::Seeds;
 use crate::{guarantee, process, thread_plan, tool_commands, trace_file};
+use anyhow::{Context, anyhow, bail};
 use labrpc_sim::Plan;
 use std::collections::BTreeMap;
 use std::io;
@@ -45,59 +46,57 @@ struct Options {
     budget: u64,
 }
 
-/// Executes one command and returns its exit code.
-pub(crate) fn main(scenarios: &[Scenario], tools: Option<&Tools>, arguments: &[String]) -> u8 {
-    let served = match arguments.split_first() {
-        Some((command, [])) if command == "list" => list(scenarios),
-        Some((command, rest)) if command == "plant" => parse_options(scenarios, rest)
-            .and_then(|(chosen, _)| print(&Line::Planted(plant_and_judge(&chosen)?))),
-        Some((command, rest)) if command == "run" => {
-            parse_options(scenarios, rest).and_then(|(chosen, options)| {
-                run_all(&chosen, &options).map_err(|why| format!("cannot write the results: {why}"))
-            })
+/// Executes one command.
+pub(crate) fn main(
+    scenarios: &[Scenario],
+    tools: Option<&Tools>,
+    arguments: &[String],
+) -> anyhow::Result<()> {
+    let arguments = arguments.split_first().map(|(command, rest)| (command.as_str(), rest));
+    match arguments {
+        Some(("list", [])) => scenarios.iter().try_for_each(|scenario| print(&Listed::from(scenario))),
+        Some(("plant", rest)) => print(&Line::Planted(plant_and_judge(&parse_options(scenarios, rest)?.0)?)),
+        Some(("run", rest)) => {
+            let (selected, options) = parse_options(scenarios, rest)?;
+            run_all(&selected, &options).context("cannot write the results")
         }
-        Some((command, rest)) if command == "shrink" => {
-            parse_options(scenarios, rest).and_then(|(chosen, options)| shrink_one(&chosen, &options))
+        Some(("shrink", rest)) => {
+            let (selected, options) = parse_options(scenarios, rest)?;
+            shrink_one(&selected, &options)
         }
-        Some((command, rest)) if command == "play" => {
-            tool_commands::print_error(tool_commands::play(tools, rest))
+        Some(("play", rest)) => tool_commands::play(tools, rest).or_else(print_error),
+        Some(("retell", [name, seed])) => {
+            tool_commands::convert_to_script(tools, name, seed).or_else(print_error)
         }
-        Some((command, [name, seed])) if command == "retell" => {
-            tool_commands::print_error(tool_commands::convert_to_script(tools, name, seed))
-        }
-        Some((command, [socket])) if command == "cores" => tool_commands::cores(tools, socket),
-        Some((command, [])) if command == "guarantee" => print(&Line::Guarantee(guarantee::line().clone())),
-        Some((command, [])) if command == "bounds" => tool_commands::bounds(tools),
-        Some((command, rest)) if command == "explore" => {
-            tool_commands::print_error(tool_commands::explore(tools, rest))
-        }
-        _ => Err("missing or unknown command after --raftlab; known commands: list, guarantee, plant, run, \
-                shrink, play, retell, bounds, explore, cores SOCKET"
-            .to_owned()),
-    };
-    exit_code(served)
+        Some(("cores", [socket])) => tool_commands::cores(tools, socket),
+        Some(("guarantee", [])) => print(&Line::Guarantee(guarantee::line().clone())),
+        Some(("bounds", [])) => tool_commands::bounds(tools),
+        Some(("explore", rest)) => tool_commands::explore(tools, rest).or_else(print_error),
+        _ => bail!(
+            "missing or unknown command after --raftlab; known commands: list, guarantee, plant, run, \
+             shrink, play, retell, bounds, explore, cores SOCKET"
+        ),
+    }
+}
+
+/// Prints an error as an output line, which `cargo labs` shows.
+fn print_error(error: anyhow::Error) -> anyhow::Result<()> {
+    print(&Line::Refused { sentence: format!("{error:#}") })
 }
 
 /// Prints the error, if any, and returns the exit code.
-pub(crate) fn exit_code(served: Result<(), String>) -> u8 {
+pub(crate) fn exit_code(served: anyhow::Result<()>) -> u8 {
     match served {
         Ok(()) => 0,
-        Err(sentence) => {
-            eprintln!("error: {sentence}");
+        Err(error) => {
+            eprintln!("error: {error:#}");
             2
         }
     }
 }
 
-fn list(scenarios: &[Scenario]) -> Result<(), String> {
-    for scenario in scenarios {
-        print(&Listed::from(scenario))?;
-    }
-    Ok(())
-}
-
 /// Parses the options for `run` and looks up the scenarios.
-fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario>, Options), String> {
+fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result<(Vec<Scenario>, Options)> {
     let traces = Traces::Failing(trace_file::directory());
     let mut options = Options {
         names: Vec::new(),
@@ -116,18 +115,17 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Sc
         if set_flag(option, &mut options) {
             continue;
         }
-        let value = rest.next().ok_or_else(|| format!("{option} needs a value"))?;
+        let value = rest.next().with_context(|| format!("{option} needs a value"))?;
         let number = || {
             value.parse::<u64>().map_err(|_| {
-                format!(
+                anyhow!(
                     "invalid value for {option}: `{value}`; \
             expected a whole number"
                 )
             })
         };
-        let positive = || {
-            number().and_then(|n| if n == 0 { Err(format!("{option} must be at least 1")) } else { Ok(n) })
-        };
+        let positive =
+            || number().and_then(|n| if n == 0 { bail!("{option} must be at least 1") } else { Ok(n) });
         match option.as_str() {
             "--names" => options.names.extend(value.split(',').map(str::to_owned)),
             "--seeds" => options.seeds = Seeds::UpTo(positive()?),
@@ -135,25 +133,25 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Sc
             "--seed-range" => options.seeds = parse_seed_range(value)?,
             "--jobs" => options.jobs = usize::try_from(positive()?).unwrap_or(usize::MAX),
             "--trace-dir" => options.traces = Traces::All(PathBuf::from(value)),
-            "--plan" => options.plan = parse_plan(value)?,
+            "--plan" => options.plan = serde_json::from_str(value).context("invalid plan for --plan")?,
             "--cores" => process::use_cores(value)?,
             "--again" => options.replay_command = Some(value.clone()),
             "--budget" => options.budget = positive()?,
             "--trace-file" => options.traces = Traces::File(PathBuf::from(value)),
-            _ => return Err(format!("unknown option {option}")),
+            _ => bail!("unknown option {option}"),
         }
     }
     let mut chosen = Vec::new();
     for name in &options.names {
         let found = scenarios.iter().find(|scenario| scenario.name == crate::current_name(name));
-        chosen.push(*found.ok_or_else(|| format!("unknown scenario {name}"))?);
+        chosen.push(*found.with_context(|| format!("unknown scenario {name}"))?);
     }
     if options.names.is_empty() {
         chosen = scenarios.to_vec();
     }
     let one_run = matches!((&chosen[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
     if matches!(options.traces, Traces::File(_)) && !one_run {
-        return Err("--trace-file requires a single run: specify one scenario and one seed".to_owned());
+        bail!("--trace-file requires a single run: specify one scenario and one seed");
     }
     Ok((chosen, options))
 }
@@ -171,12 +169,9 @@ fn set_flag(option: &str, options: &mut Options) -> bool {
 }
 
 /// Shrinks the selected run.
-fn shrink_one(scenarios: &[Scenario], options: &Options) -> Result<(), String> {
+fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
     let ([scenario], Seeds::Only(seed)) = (scenarios, options.seeds) else {
-        return Err(
-            "shrink requires a single run: specify one scenario with --names and one seed with --seed"
-                .to_owned(),
-        );
+        bail!("shrink requires a single run: specify one scenario with --names and one seed with --seed");
     };
     let mut progress = |runs: u64, left| {
         if runs.is_multiple_of(PROGRESS_INTERVAL) {
@@ -186,18 +181,14 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> Result<(), String> {
     };
     match shrink(scenario, seed, options.budget, &mut progress) {
         Ok(shrunk) => print(&Line::Shrunk(shrunk)),
-        Err(sentence) => print(&Line::Refused { sentence }),
+        Err(error) => print_error(error),
     }
 }
 
-fn parse_plan(text: &str) -> Result<Plan, String> {
-    serde_json::from_str(text).map_err(|why| format!("invalid plan for --plan: {why}"))
-}
-
 /// Parses a half-open range of seeds, such as `20..30`.
-fn parse_seed_range(text: &str) -> Result<Seeds, String> {
+fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
     let parsed = text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
-    let (from, to) = parsed.filter(|(from, to)| from < to).ok_or_else(|| {
+    let (from, to) = parsed.filter(|(from, to)| from < to).with_context(|| {
         format!(
             "invalid value for --seed-range: `{text}`; expected a range of seeds, for \
             example 20..30"

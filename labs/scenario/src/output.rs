@@ -3,6 +3,7 @@
 //! In machine mode, only this module writes to standard output. Anything else written there, for example by student
 //! code, is redirected to standard error so that it cannot be mistaken for a result.
 
+use anyhow::Context;
 use serde::Serialize;
 use std::cell::Cell;
 use std::fs::File;
@@ -33,10 +34,10 @@ pub(crate) fn reserve_stdout() {
     }
 }
 
-/// Prints a JSON object on one line. Returns an error message on failure.
-pub(crate) fn print(line: &impl Serialize) -> Result<(), String> {
-    let text = serde_json::to_string(line).map_err(|why| why.to_string())?;
-    write_line(&text).map_err(|why| format!("cannot write the results: {why}"))
+/// Prints a JSON object on one line.
+pub(crate) fn print(line: &impl Serialize) -> anyhow::Result<()> {
+    let text = serde_json::to_string(line)?;
+    write_line(&text).context("cannot write the results")
 }
 
 /// Prints one line immediately.

@@ -1,5 +1,6 @@
 //! Captures panics on the threads that execute runs. They belong in reports, not on the terminal.
 
+use crate::guard::GuardError;
 use crate::supervisor;
 use crate::supervisor::FAILURE_EXIT_CODE;
 use labrpc::{NotImplemented, panic_message};
@@ -36,8 +37,9 @@ pub(crate) fn install_hook() {
     }));
 }
 
-/// Runs `act`. If it panics, the error is the panic message with its location.
-pub(crate) fn catch<T>(act: impl FnOnce() -> T) -> Result<T, String> {
-    panic::catch_unwind(panic::AssertUnwindSafe(act))
-        .map_err(|payload| LAST_PANIC.take().unwrap_or_else(|| panic_message(&*payload).to_owned()))
+/// Runs `act`. If it panics, the error contains the panic message with its location.
+pub(crate) fn catch<T>(act: impl FnOnce() -> T) -> Result<T, GuardError> {
+    panic::catch_unwind(panic::AssertUnwindSafe(act)).map_err(|payload| {
+        GuardError::KitPanic(LAST_PANIC.take().unwrap_or_else(|| panic_message(&*payload).to_owned()))
+    })
 }

@@ -7,6 +7,7 @@ use crate::line::PlantedLine;
 use crate::report::{self, FailedRun};
 use crate::scenario::{Ending, Run, Scenario};
 use crate::{judge, run};
+use anyhow::{Context, bail};
 use tracecheck_schema::{Event, Record, Role, Server, Stamp, State, Term};
 
 /// The rule that the planted violation breaks.
@@ -16,25 +17,25 @@ const RULE: &str = "E6";
 const SEED: u64 = 0;
 
 /// Plants a violation in the run of the first scenario that passes and contains an election.
-pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> Result<PlantedLine, String> {
+pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedLine> {
     let fitting = scenarios.iter().find_map(|scenario| {
         let run = run::run(scenario, SEED).ok().filter(|run| judge::failure(scenario, run).is_none())?;
         plant(run).map(|(run, planted)| (scenario, run, planted))
     });
-    let (scenario, run, planted) = fitting.ok_or_else(|| {
+    let (scenario, run, planted) = fitting.with_context(|| {
         format!(
             "no scenario passes with seed {SEED} and elects a leader, so there is no run in which to plant \
              a violation"
         )
     })?;
     let run = Run::from_records(run.header, run.records, Ending::Completed);
-    let named = match &run.ending {
-        Ending::Violation(violation) if violation.rule.id == RULE => Ok(()),
-        Ending::Violation(violation) => Err(format!("the judge reported {}, not {RULE}", violation.rule.id)),
-        _ => Err(format!("the judge did not report a violation of {RULE}")),
-    };
-    named.map_err(|wrong| format!("a second leader was planted in {}, but {wrong}", scenario.name))?;
-    let failure = judge::failure(scenario, &run).ok_or("the run passed despite the planted violation")?;
+    let prefix = format!("a second leader was planted in {}, but the judge", scenario.name);
+    match &run.ending {
+        Ending::Violation(violation) if violation.rule.id == RULE => {}
+        Ending::Violation(violation) => bail!("{prefix} reported {}, not {RULE}", violation.rule.id),
+        _ => bail!("{prefix} did not report a violation of {RULE}"),
+    }
+    let failure = judge::failure(scenario, &run).context("the run passed despite the planted violation")?;
     let failed = FailedRun { scenario, seed: SEED, run: &run, difference: None, command: None, trace: None };
     let report = report::render(&failed, &failure);
     Ok(PlantedLine { scenario: scenario.name.to_owned(), seed: SEED, rule: RULE.to_owned(), planted, report })

@@ -9,7 +9,8 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::{Run, Scenario};
 use crate::text::{shell_word, with_citation};
-use crate::{event_table, guarantee, hash_order, rerun, server_states};
+use crate::{event_table, guarantee, hash_order, rerun, server_states, trace_file};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A failed run and how to reproduce it.
@@ -22,7 +23,7 @@ pub(crate) struct FailedRun<'a> {
     /// The command that reproduces the run, if `cargo labs replay` cannot.
     pub(crate) command: Option<&'a str>,
     /// The path of the trace file, or why it could not be written. `None` if the run is not reproducible.
-    pub(crate) trace: Option<Result<String, String>>,
+    pub(crate) trace: Option<&'a anyhow::Result<PathBuf>>,
 }
 
 /// Whether `cargo labs step` supports this program's runs.
@@ -84,7 +85,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
             append_unwrapped_row(
                 &mut out,
                 "story",
-                &format!("cargo tracecheck shard {} {shard}", shell_word(path)),
+                &format!("cargo tracecheck shard {} {shard}", shell_word(&trace_file::display(path))),
             );
         }
     }
@@ -107,7 +108,7 @@ fn append_commands(
     out: &mut String,
     failed: &FailedRun<'_>,
     rule: Option<&str>,
-    trace: &Result<String, String>,
+    trace: &anyhow::Result<PathBuf>,
 ) {
     let FailedRun { scenario, seed, .. } = failed;
     match failed.command {
@@ -131,12 +132,13 @@ fn append_commands(
     }
     match trace {
         Ok(path) => {
-            append_unwrapped_row(out, "trace", path);
-            let path = shell_word(path);
+            let path = trace_file::display(path);
+            append_unwrapped_row(out, "trace", &path);
+            let path = shell_word(&path);
             append_unwrapped_row(out, "view", &format!("cargo tracecheck view {path} --open"));
             append_unwrapped_row(out, "log", &format!("cargo tracecheck log {path}"));
         }
-        Err(sentence) => append_row(out, "trace", sentence),
+        Err(error) => append_row(out, "trace", &error.to_string()),
     }
 }
 

@@ -63,12 +63,9 @@ impl StuckThread {
     }
 }
 
-/// Calls code under test outside of a simulation, as explorations do.
-///
-/// # Errors
-/// Returns an error if the code panicked or misused its thread, as a phrase that completes the sentence "the code …".
-pub fn run_unsimulated<T>(code: impl FnOnce() -> T) -> Result<T, String> {
-    labrpc_sim::run_standalone(code).map_err(|abort| match abort {
+/// Describes why code stopped outside of a simulation, as a phrase that completes the sentence "the code …".
+pub fn describe_abort(abort: Abort) -> String {
+    match abort {
         Abort::NotImplemented(stub) => format!("panicked: not implemented: {}", stub.what),
         Abort::Misused { what, place, .. } => {
             let place = place.map_or_else(String::new, |place| format!(" ({place})"));
@@ -76,7 +73,7 @@ pub fn run_unsimulated<T>(code: impl FnOnce() -> T) -> Result<T, String> {
         }
         Abort::Panic { message, .. } => format!("panicked: {message}"),
         Abort::Deadlock(sentence) | Abort::Livelock(sentence) | Abort::TimeUp(sentence) => sentence,
-    })
+    }
 }
 
 /// Returns a description of the misuse, phrased to follow the node's name, and advice on what to do instead.

@@ -9,6 +9,7 @@ use crate::text::shell_word;
 use crate::thread_errors::StuckThread;
 use crate::tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 use crate::{moment, process, trace_file};
+use anyhow::{Context, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -20,17 +21,12 @@ const STEP_SOURCE: &str = "the script";
 /// Plays the scripts of a test target without [`Tools`].
 pub(crate) static PLAY: OnceLock<Play> = OnceLock::new();
 
-/// Prints an error as an output line, which `cargo labs` shows.
-pub(crate) fn print_error(served: Result<(), String>) -> Result<(), String> {
-    served.or_else(|sentence| print(&Line::Refused { sentence }))
-}
-
 /// Executes `play --script FILE [--trace-file FILE] [--cores SOCKET] [--moments-after COUNT]`.
-pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> Result<(), String> {
+pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Result<()> {
     let play = tools
         .map(|tools| tools.play)
         .or(PLAY.get().copied())
-        .ok_or("this test target cannot play scripts")?;
+        .context("this test target cannot play scripts")?;
     let (mut file, mut trace, mut cores) = (None, None, None);
     parse_options(arguments, |option, value| match option {
         "--script" => set(&mut file, value),
@@ -40,31 +36,30 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> Result<(), St
         _ => false,
     })?;
     cores.iter().try_for_each(|socket| process::use_cores(socket))?;
-    let file = PathBuf::from(file.ok_or("play needs --script FILE")?);
-    let text =
-        tracecheck::text::read(&file).map_err(|why| format!("cannot read {}: {why}", file.display()))?;
+    let file = PathBuf::from(file.context("play needs --script FILE")?);
+    let text = tracecheck::text::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
     let traces = match trace {
         Some(trace) => Traces::File(PathBuf::from(trace)),
         None => Traces::Failing(trace_file::directory()),
     };
     let is_counterexample = text.starts_with(COUNTEREXAMPLE);
     let work = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
-    let played = guard::guard(work, move || play(&text), Ok)
-        .unwrap_or_else(|why| Err(describe_no_run(why)))
-        .and_then(|played| outdated_message(&played).filter(|_| is_counterexample).map_or(Ok(played), Err))
-        .map_err(|why| format!("{}: {why}", file.display()))?;
-    print(&Line::Run(judge(&file, played, &traces)))
+    let run = guard::guard(work, move || play(&text), Ok).unwrap_or_else(|error| Err(no_run_error(error)));
+    let run = run.with_context(|| file.display().to_string())?;
+    if let Some(message) = outdated_message(&run).filter(|_| is_counterexample) {
+        bail!("{}: {message}", file.display());
+    }
+    print(&Line::Run(judge(&file, run, &traces)))
 }
 
 /// Executes `retell SCENARIO SEED`.
-pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> Result<(), String> {
-    let retell = tools.ok_or("this test target cannot convert runs into scripts")?.to_script;
-    let seed = seed.parse().map_err(|_| format!("invalid seed `{seed}`; expected a whole number"))?;
+pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> anyhow::Result<()> {
+    let retell = tools.context("this test target cannot convert runs into scripts")?.to_script;
+    let seed = seed.parse().map_err(|_| anyhow!("invalid seed `{seed}`; expected a whole number"))?;
     let work = GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
     let name = name.to_owned();
-    let stuck = |_| Err("the code got stuck, so the run cannot be converted into a script".to_owned());
-    let script = guard::guard(work, move || retell(&name, seed), stuck)
-        .unwrap_or_else(|why| Err(describe_no_run(why)))?;
+    let stuck = |_| bail!("the code got stuck, so the run cannot be converted into a script");
+    let script = guard::guard(work, move || retell(&name, seed), stuck).map_err(no_run_error)??;
     print(&Line::Retold { script })
 }
 
@@ -82,12 +77,12 @@ fn outdated_message(played: &Run) -> Option<String> {
 }
 
 /// Executes `cores SOCKET` until the parent process exits.
-pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> Result<(), String> {
-    process::serve(socket, tools.ok_or("this test target cannot run servers in separate processes")?.answer)
+pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> anyhow::Result<()> {
+    process::serve(socket, tools.context("this test target cannot run servers in separate processes")?.answer)
 }
 
 /// Executes `bounds`.
-pub(crate) fn bounds(tools: Option<&Tools>) -> Result<(), String> {
+pub(crate) fn bounds(tools: Option<&Tools>) -> anyhow::Result<()> {
     for Preset { name, sentence, numbers } in tools.map(|tools| (tools.presets)()).unwrap_or_default() {
         print(&Line::Preset(PresetLine { name, sentence, bounds: numbers }))?;
     }
@@ -95,8 +90,8 @@ pub(crate) fn bounds(tools: Option<&Tools>) -> Result<(), String> {
 }
 
 /// Executes `explore --bounds TEXT [--digest yes] [--out DIR]`. Writes counterexamples to the directory.
-pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> Result<(), String> {
-    let explore = tools.ok_or("this test target does not support explorations")?.explore;
+pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Result<()> {
+    let explore = tools.context("this test target does not support explorations")?.explore;
     let (mut bounds, mut out, mut digest) = (None, None, None);
     parse_options(arguments, |option, value| match option {
         "--bounds" => set(&mut bounds, value),
@@ -104,7 +99,7 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> Result<(),
         "--digest" => set(&mut digest, value),
         _ => false,
     })?;
-    let bounds = bounds.ok_or("explore needs --bounds TEXT")?;
+    let bounds = bounds.context("explore needs --bounds TEXT")?;
     let out = out.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
     let explored = match search(explore, bounds.clone(), digest.is_some())? {
         Ok(explored) => explored,
@@ -121,7 +116,7 @@ fn search(
     explore: Explore,
     bounds: String,
     digest: bool,
-) -> Result<Result<Exploration, (ExplorationProgress, StuckThread)>, String> {
+) -> anyhow::Result<Result<Exploration, (ExplorationProgress, StuckThread)>> {
     let latest = Arc::new(Mutex::new(ExplorationProgress::default()));
     let last = latest.clone();
     let searching = move || {
@@ -138,28 +133,27 @@ fn search(
     // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
         Ending::Stuck(stuck) => Ok(Err(stuck)),
-        _ => Err("the counterexample script did not finish".to_owned()),
+        _ => bail!("the counterexample script did not finish"),
     };
     // The stuck thread may hold this lock.
     let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
     match guard::guard(work, searching, from_saved) {
         Ok(explored) => Ok(explored?.map_err(with_progress)),
         Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
-        Err(why) => Err(describe_no_run(why)),
+        Err(error) => Err(no_run_error(error)),
     }
 }
 
-fn describe_no_run(why: GuardError) -> String {
-    match why {
+fn no_run_error(error: GuardError) -> anyhow::Error {
+    match error {
         GuardError::KitPanic(message) => {
-            format!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
+            anyhow!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
         }
-        GuardError::Stuck(stuck) => stuck.sentence(),
-        GuardError::NoProgress(sentence) => format!("{sentence}. If the machine was busy, try again"),
-        GuardError::NotStarted => {
+        GuardError::Stuck(stuck) => anyhow!(stuck.sentence()),
+        GuardError::NoProgress(reason) => anyhow!("{reason}. If the machine was busy, try again"),
+        GuardError::NotStarted => anyhow!(
             "the run was not started because stuck code from earlier runs is still holding too much memory"
-                .to_owned()
-        }
+        ),
     }
 }
 
@@ -176,7 +170,7 @@ fn stuck_line(asked: &str, reached: ExplorationProgress, stuck: &StuckThread) ->
 }
 
 /// Returns the result of an exploration. Any counterexample is written to files named after `file`.
-fn explored_line(explored: Exploration, out: &Path, file: &str) -> Result<ExploredLine, String> {
+fn explored_line(explored: Exploration, out: &Path, file: &str) -> anyhow::Result<ExploredLine> {
     let Exploration { name, bounds, numbers, reached, found } = explored;
     let numbers = numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
@@ -195,7 +189,7 @@ fn explored_line(explored: Exploration, out: &Path, file: &str) -> Result<Explor
                  FILE\n"
             );
             let written = std::fs::create_dir_all(out).and_then(|()| std::fs::write(&file, head + &script));
-            written.map_err(|why| format!("cannot write the counterexample to {}: {why}", file.display()))?;
+            written.with_context(|| format!("cannot write the counterexample to {}", file.display()))?;
             let run = judge(&file, *run, &Traces::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
             line.script = Some(trace_file::display(&file));
@@ -230,10 +224,10 @@ fn set(to: &mut Option<String>, value: &str) -> bool {
 }
 
 /// Parses options that each take a value. `take` stores an option, or returns false if it is unknown.
-fn parse_options(arguments: &[String], mut take: impl FnMut(&str, &str) -> bool) -> Result<(), String> {
+fn parse_options(arguments: &[String], mut take: impl FnMut(&str, &str) -> bool) -> anyhow::Result<()> {
     arguments.chunks(2).try_for_each(|pair| match pair {
         [option, value] if take(option, value) => Ok(()),
-        [option, _] => Err(format!("unknown option {option}")),
-        rest => Err(format!("{} needs a value", rest.join(" "))),
+        [option, _] => bail!("unknown option {option}"),
+        rest => bail!("{} needs a value", rest.join(" ")),
     })
 }

@@ -14,13 +14,13 @@ pub struct Tools {
     /// Explores all runs within the given bounds.
     pub explore: Explore,
     /// Runs a scenario with a seed and converts the run into a script. Returns an error message on failure.
-    pub to_script: fn(scenario: &str, seed: u64) -> Result<String, String>,
+    pub to_script: fn(scenario: &str, seed: u64) -> anyhow::Result<String>,
     /// Starts a server in a separate process.
     pub answer: fn() -> RequestHandler,
 }
 
 /// Plays a script, given as text.
-pub type Play = fn(text: &str) -> Result<Run, String>;
+pub type Play = fn(text: &str) -> anyhow::Result<Run>;
 
 /// Explores all runs within the bounds, which are given as text. Returns an error message if the text is invalid. With
 /// `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress` periodically.
@@ -28,7 +28,7 @@ pub type Explore = fn(
     bounds: &str,
     digest: bool,
     progress: &mut dyn FnMut(&ExplorationProgress),
-) -> Result<Exploration, String>;
+) -> anyhow::Result<Exploration>;
 
 /// A named set of exploration bounds.
 #[derive(Clone, Debug)]

@@ -6,6 +6,7 @@ use crate::line::RunVerdict;
 use crate::scenario::Scenario;
 use crate::supervisor::{self, FAILURE_EXIT_CODE};
 use crate::{output, trace_file};
+use anyhow::{anyhow, bail};
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::env::VarError;
 use std::fs::OpenOptions;
@@ -13,7 +14,7 @@ use std::io::Write;
 use std::path::Path;
 
 /// An ordinary test in addition to the scenarios: its name and its function.
-pub type ExtraTest = (String, Box<dyn FnOnce() -> Result<(), String> + Send>);
+pub type ExtraTest = (String, Box<dyn FnOnce() -> anyhow::Result<()> + Send>);
 
 /// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,24 +83,26 @@ pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<Ex
     }
     let seeds = match seeds_from_environment() {
         Ok(seeds) => seeds,
-        Err(sentence) => {
-            eprintln!("error: {sentence}");
+        Err(error) => {
+            eprintln!("error: {error:#}");
             return 2;
         }
     };
-    let scenarios = scenarios.iter().copied().map(|scenario| {
-        Trial::test(scenario.name, move || first_failure(&scenario, seeds).map_err(Failed::from))
-    });
+    let failure = |error: anyhow::Error| Failed::from(format!("{error:#}"));
+    let scenarios = scenarios
+        .iter()
+        .copied()
+        .map(|scenario| Trial::test(scenario.name, move || first_failure(&scenario, seeds).map_err(failure)));
     let others = others.into_iter().map(|(name, test)| {
         let told = name.clone();
-        Trial::test(name, move || supervisor::track_test(&told, None, test).map_err(Failed::from))
+        Trial::test(name, move || supervisor::track_test(&told, None, test).map_err(failure))
     });
     let results = libtest_mimic::run(arguments, scenarios.chain(others).collect());
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
 }
 
 /// Runs the scenario with each seed until one fails, and returns the failure report.
-fn first_failure(scenario: &Scenario, seeds: Seeds) -> Result<(), String> {
+fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<()> {
     let traces = Traces::Failing(trace_file::directory());
     for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);
@@ -107,7 +110,7 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> Result<(), String> {
         write_hash(scenario, seed, &judged)?;
         if judged.verdict != RunVerdict::Pass {
             save_result(scenario, Some(seed));
-            return Err(judged.report);
+            bail!(judged.report);
         }
     }
     if seeds.are_enough(scenario) {
@@ -126,7 +129,7 @@ fn save_result(scenario: &Scenario, failed: Option<u64>) {
 
 /// Appends the scenario, the seed, the number of events and the trace hash to the file named by `RAFTLAB_HASHES`, if
 /// set, so that runs can be compared across processes.
-fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> Result<(), String> {
+fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> anyhow::Result<()> {
     let Some(path) = std::env::var_os("RAFTLAB_HASHES").filter(|path| !path.is_empty()) else {
         return Ok(());
     };
@@ -138,29 +141,30 @@ fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> Result<(), 
     let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
     written.map_err(|why| {
         let path = Path::new(&path).display();
-        format!(
-            "cannot write to {path} (set in RAFTLAB_HASHES): {why}. Choose another file or unset the variable."
+        anyhow!(
+"cannot write to {path} (set in RAFTLAB_HASHES): {why}. Choose another file or unset the variable."
         )
     })
 }
 
-fn seeds_from_environment() -> Result<Seeds, String> {
+fn seeds_from_environment() -> anyhow::Result<Seeds> {
     let count = env_number("RAFTLAB_SEEDS")?;
     let only = env_number("RAFTLAB_SEED")?;
     match (count, only) {
         (Some(_), Some(_)) => {
-            Err("RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number of \
+            bail!(
+                "RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number of \
                 seeds, while RAFTLAB_SEED selects a single seed"
-                .to_owned())
+            )
         }
-        (Some(0), None) => Err("RAFTLAB_SEEDS must be at least 1".to_owned()),
+        (Some(0), None) => bail!("RAFTLAB_SEEDS must be at least 1"),
         (Some(count), None) => Ok(Seeds::UpTo(count)),
         (None, Some(seed)) => Ok(Seeds::Only(seed)),
         (None, None) => Ok(Seeds::UpTo(SEEDS)),
     }
 }
 
-fn env_number(variable: &str) -> Result<Option<u64>, String> {
+fn env_number(variable: &str) -> anyhow::Result<Option<u64>> {
     let text = match std::env::var(variable) {
         Ok(text) => text,
         Err(VarError::NotPresent) => return Ok(None),
@@ -168,6 +172,6 @@ fn env_number(variable: &str) -> Result<Option<u64>, String> {
     };
     let parsed = text.trim().parse().map(Some);
     parsed.map_err(|_| {
-        format!("invalid {variable} `{text}`; expected a whole number, for example {variable}=7")
+        anyhow!("invalid {variable} `{text}`; expected a whole number, for example {variable}=7")
     })
 }

@@ -9,6 +9,7 @@
 //! Real time alone never makes a run fail.
 
 use crate::{endless_loops, supervisor};
+use anyhow::Context;
 use labrpc_interpose::ThreadMonitor;
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -94,7 +95,7 @@ impl Drop for WatchGuard {
 }
 
 /// Reads the limits from the environment. Returns an error message if a value is invalid.
-pub(crate) fn read_environment() -> Result<(), String> {
+pub(crate) fn read_environment() -> anyhow::Result<()> {
     if let Some(report_delay) = env_number("RAFTLAB_PATIENCE", "seconds", 20)? {
         with_table(|table| table.report_delay = Duration::from_secs(report_delay));
     }
@@ -137,11 +138,11 @@ pub(crate) fn response_timeout() -> Duration {
     with_table(|table| table.max_idle_time) * 5 / 6
 }
 
-fn env_number(variable: &str, unit: &str, example: u64) -> Result<Option<u64>, String> {
+fn env_number(variable: &str, unit: &str, example: u64) -> anyhow::Result<Option<u64>> {
     let Some(text) = std::env::var_os(variable) else { return Ok(None) };
     let text = text.to_string_lossy();
     let number = text.trim().parse().ok().filter(|number| *number > 0);
-    let number = number.ok_or_else(|| {
+    let number = number.with_context(|| {
         format!(
             "invalid {variable} `{text}`; expected a number of {unit}, at least 1, for example \
              {variable}={example}"

@@ -1,6 +1,9 @@
 //! Black-box tests for the harness. This binary has two roles: it is the test suite, and it is also a fake scenario
 //! suite that the tests launch with `RAFTLAB_FAKE` set.
 
+#[macro_use]
+mod test_list;
+
 mod endings;
 mod fake;
 mod habits;
@@ -14,8 +17,6 @@ mod trials;
 
 use std::path::Path;
 use std::process::{Command, ExitCode, Output};
-
-type Test = fn() -> Result<(), String>;
 
 fn main() -> ExitCode {
     match std::env::var("RAFTLAB_FAKE").as_deref() {
@@ -43,11 +44,7 @@ fn main() -> ExitCode {
         .chain(tools::TESTS);
     #[cfg(target_os = "linux")]
     let tests = tests.chain(processes::TESTS);
-    scenario::main(&[], tests.map(|(name, test)| ((*name).to_owned(), boxed(*test))).collect())
-}
-
-fn boxed(test: Test) -> Box<dyn FnOnce() -> Result<(), String> + Send> {
-    Box::new(test)
+    scenario::main(&[], tests.map(test_list::extra_test).collect())
 }
 
 /// Runs the fake suite with the given arguments and environment variables.

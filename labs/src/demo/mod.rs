@@ -19,6 +19,7 @@ pub use views::ClusterView;
 use crate::cli::DemoArguments;
 use crate::error::CliError;
 use crate::suggest;
+use anyhow::{Context, anyhow};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -66,7 +67,7 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
         return Err(CliError::usage(suggest::unknown_demo(name, &names)));
     };
     let color = anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never;
-    let pages = pages(files, color).map_err(CliError::failed)?;
+    let pages = pages(files, color)?;
     let pause = if arguments.no_wait || !io::stdout().is_terminal() {
         Pause::Never
     } else if let Some(millis) = arguments.auto {
@@ -76,7 +77,7 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
     } else {
         Pause::Never
     };
-    show(&pages, pause).map_err(|why| CliError::failed(format!("cannot print the demo: {why}")))?;
+    show(&pages, pause).context("cannot print the demo")?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -85,17 +86,18 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 /// # Errors
 ///
 /// Returns an error if a file cannot be parsed or the traces do not match the script, which is a bug in the kit.
-pub fn pages(files: &StoryFiles, color: bool) -> Result<Vec<String>, String> {
-    let fault =
-        |what: String| format!("the demo {} is corrupt: {what}. This is a bug in the kit", files.name);
+pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
+    let fault = |error: anyhow::Error| {
+        anyhow!("the demo {} is corrupt: {error:#}. This is a bug in the kit", files.name)
+    };
     let story = Story::parse(files.script).map_err(fault)?;
     let read = |trace, without| Recording::read(trace, &story, without).map_err(fault);
     let (wrong, right) = (read(files.faulty, story.ignored_rule.as_deref())?, read(files.correct, None)?);
     let broken = wrong.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
     let broken =
-        broken.ok_or_else(|| fault(format!("the faulty implementation does not break {}", story.rule)))?;
+        broken.ok_or_else(|| fault(anyhow!("the faulty implementation does not break {}", story.rule)))?;
     if !text::passed(&right) {
-        return Err(fault("the correct implementation breaks a rule".to_owned()));
+        return Err(fault(anyhow!("the correct implementation breaks a rule")));
     }
     Ok(Demo { name: files.name, story: &story, faulty: &wrong, broken, correct: &right, color }.pages())
 }
@@ -104,7 +106,7 @@ pub fn pages(files: &StoryFiles, color: bool) -> Result<Vec<String>, String> {
 fn list() -> Result<ExitCode, CliError> {
     println!("Raft scenarios, each played by both a faulty and a correct implementation:\n");
     for files in &STORIES {
-        let story = Story::parse(files.script).map_err(CliError::failed)?;
+        let story = Story::parse(files.script)?;
         println!("  {:<17}{}", files.name, story.title);
     }
     println!("\nPlay one with: cargo labs demo figure8");

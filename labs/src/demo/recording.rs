@@ -3,6 +3,7 @@
 //! Every record belongs to the line that caused it, or to the start.
 
 use super::story::Story;
+use anyhow::bail;
 use std::collections::VecDeque;
 use tracecheck::read::Reader;
 use tracecheck::schema::{Event, Header, Record};
@@ -39,11 +40,11 @@ impl Recording {
     /// # Errors
     ///
     /// Returns an error if the trace cannot be parsed, or continues after the last line of the script.
-    pub fn read(trace: &str, story: &Story, without: Option<&str>) -> Result<Recording, String> {
-        let (header, mut reader) = Reader::open(trace.as_bytes()).map_err(|why| why.to_string())?;
+    pub fn read(trace: &str, story: &Story, without: Option<&str>) -> anyhow::Result<Recording> {
+        let (header, mut reader) = Reader::open(trace.as_bytes())?;
         let mut records = Vec::new();
         while let Some(next) = reader.next_record() {
-            let (_, record) = next.map_err(|why| why.to_string())?;
+            let (_, record) = next?;
             records.push(record);
         }
         let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
@@ -81,7 +82,7 @@ impl Recording {
 }
 
 /// Assigns records to script lines by timestamp.
-fn group_by_line(records: Vec<Record>, story: &Story) -> Result<Vec<Vec<Record>>, String> {
+fn group_by_line(records: Vec<Record>, story: &Story) -> anyhow::Result<Vec<Vec<Record>>> {
     let mut rest: VecDeque<Record> = records.into();
     let mut now = 0;
     let mut lines = vec![take_until(&mut rest, now)];
@@ -96,7 +97,7 @@ fn group_by_line(records: Vec<Record>, story: &Story) -> Result<Vec<Vec<Record>>
     }
     match rest.front() {
         None => Ok(lines),
-        Some(record) => Err(format!("the trace continues after the last line of the script, with {record}")),
+        Some(record) => bail!("the trace continues after the last line of the script, with {record}"),
     }
 }
 

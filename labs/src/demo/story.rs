@@ -4,6 +4,7 @@
 //! other block is a scene: its comments are the narration, and its other lines are steps in the language of lab 2's
 //! scripted scenarios.
 
+use anyhow::{Context, bail};
 use std::collections::BTreeMap;
 
 /// The keywords that start cluster setup lines. These lines take no time.
@@ -76,7 +77,7 @@ impl Story {
     /// # Errors
     ///
     /// Returns an error if a header key is missing or unknown.
-    pub fn parse(text: &str) -> Result<Story, String> {
+    pub fn parse(text: &str) -> anyhow::Result<Story> {
         let lines: Vec<&str> = text.lines().map(str::trim).collect();
         let mut blocks = lines.split(|line| line.is_empty()).filter(|block| !block.is_empty());
         let mut story = parse_header(blocks.next().unwrap_or_default())?;
@@ -90,9 +91,9 @@ impl Story {
     }
 }
 
-fn parse_header(block: &[&str]) -> Result<Story, String> {
+fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
     let mut lines = block.iter().filter_map(|line| line.strip_prefix('#')).map(str::trim);
-    let title = lines.next().ok_or("the script has no title")?.to_owned();
+    let title = lines.next().context("the script has no title")?.to_owned();
     let mut facts: BTreeMap<&str, String> = BTreeMap::new();
     let mut last = None;
     for line in lines {
@@ -103,11 +104,11 @@ fn parse_header(block: &[&str]) -> Result<Story, String> {
             }
             // A value may continue on the next line.
             (None, Some(key)) => facts.entry(key).or_default().push_str(&format!(" {line}")),
-            (None, None) => return Err(format!("unknown key in the script header: `{line}`")),
+            (None, None) => bail!("unknown key in the script header: `{line}`"),
         }
     }
     let (mode, without) = (facts.remove("mode"), facts.remove("without"));
-    let mut fact = |key: &str| facts.remove(key).ok_or_else(|| format!("the script header has no `{key}`"));
+    let mut fact = |key: &str| facts.remove(key).with_context(|| format!("the script header has no `{key}`"));
     Ok(Story {
         title,
         rule: fact("rule")?,

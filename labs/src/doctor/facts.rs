@@ -156,14 +156,14 @@ fn location(here: &Result<Workspace, CliError>) -> Location {
         Ok(workspace) => &workspace.root,
         // This exit code means that there is no workspace.
         Err(error) if error.code == 2 => return Location::NoWorkspace,
-        Err(error) => return Location::BrokenCourse(error.sentence.clone()),
+        Err(error) => return Location::BrokenCourse(error.to_string()),
     };
     if !root.join(student_files::PATH).is_file() {
         return Location::OtherWorkspace;
     }
     match StudentFiles::load(root) {
         Ok(list) => Location::Course(list.parts.into_iter().map(|part| part.lab).collect()),
-        Err(why) => Location::BrokenCourse(why),
+        Err(error) => Location::BrokenCourse(format!("{error:#}")),
     }
 }
 

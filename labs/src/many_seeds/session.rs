@@ -10,6 +10,7 @@ use crate::error::CliError;
 use crate::run::{self, Suite};
 use crate::shrink::relative;
 use crate::targets::Binary;
+use anyhow::Context;
 use indicatif::HumanCount;
 use scenario::line::{Line, Listed, RunLine, RunVerdict};
 use std::num::NonZeroU64;
@@ -320,9 +321,8 @@ impl Session {
 fn hash(suites: &[Suite]) -> Result<String, CliError> {
     let mut hash = Xxh3::new();
     for path in suites.iter().map(|suite| suite.binary.path()) {
-        let bytes = std::fs::read(path).map_err(|why| {
-            CliError::failed(format!("cannot read the test program {}: {why}", path.display()))
-        })?;
+        let bytes = std::fs::read(path)
+            .with_context(|| format!("cannot read the test program {}", path.display()))?;
         hash.update(&bytes);
     }
     Ok(format!("{:032x}", hash.digest128()))

@@ -95,7 +95,7 @@ fn shrink_run(
             group.file = Some(shrink::relative(&path));
             group.shrunk = Some(shrunk);
         }
-        Err(error) => group.not_shrunk = Some(error.sentence),
+        Err(error) => group.not_shrunk = Some(error.message),
     }
     Ok(())
 }

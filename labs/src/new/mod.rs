@@ -32,7 +32,7 @@ pub fn main(NewArguments { name }: &NewArguments) -> Result<ExitCode, CliError> 
             "cannot create `{name}`: {problem}. Choose another name, such as two-phase"
         )));
     }
-    crate::files::mirror(&files(name), &folder).map_err(CliError::failed)?;
+    crate::files::mirror(&files(name), &folder)?;
     println!(
         "Created {PROJECTS_DIR}/{name}, a reliable broadcast with one rule and one test.\n\n  \
          test it     cargo labs run {}\n  \

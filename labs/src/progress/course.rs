@@ -151,7 +151,7 @@ impl Course {
     /// Returns an error if the list of student files, the hints or a student's file cannot be read.
     pub fn load(workspace: &Workspace) -> Result<Course, CliError> {
         let root = &workspace.root;
-        let list = StudentFiles::load(root).map_err(CliError::failed)?;
+        let list = StudentFiles::load(root)?;
         let target = targets::directory(root);
         let last = LastResult::load_all(&targets::results_directory(&target));
         let scenarios = scenarios(workspace, &target);

@@ -8,6 +8,7 @@
 
 use super::text;
 use crate::error::CliError;
+use anyhow::{anyhow, bail};
 use scenario::Plan;
 use scenario::line::ShrunkLine;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -103,27 +104,26 @@ impl Schedule {
     ///
     /// # Errors
     /// On error, returns a phrase to follow the file name, for example "is not …".
-    pub fn parse(text: &str) -> Result<Schedule, String> {
+    pub fn parse(text: &str) -> anyhow::Result<Schedule> {
         let table: toml_edit::DocumentMut = text.parse().map_err(|why: toml_edit::TomlError| {
-            format!("is not a valid schedule: invalid TOML: {}", one_line(why.message()))
+            anyhow!("is not a valid schedule: invalid TOML: {}", one_line(why.message()))
         })?;
         match table.get("schedule").map(|format| format.as_integer()) {
             None => {
-                return Err(
+                bail!(
                     "is not a shrunk-run schedule: it has no `schedule = 1` line. Use a file written by \
                     `cargo labs shrink`"
-                        .to_owned(),
                 );
             }
             Some(Some(FORMAT_VERSION)) => {}
             Some(_) => {
-                return Err(
-                    "was written by another version of raftlab: shrink the run again with `cargo labs shrink`".to_owned()
+                bail!(
+                    "was written by another version of raftlab: shrink the run again with `cargo labs shrink`"
                 );
             }
         }
         toml_edit::de::from_str(text).map_err(|why| {
-            format!(
+            anyhow!(
                 "is not a valid schedule: {}. Correct the file, or shrink the run again",
                 one_line(why.message())
             )

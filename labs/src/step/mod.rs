@@ -335,11 +335,11 @@ impl Shared {
             let built = build::build(&self.workspace, &tests);
             let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
             code.error = match built {
-                Ok(Ok(mut programs)) => {
+                Ok(build::Build::Succeeded(mut programs)) => {
                     code.program = programs.pop().unwrap_or_else(|| code.program.clone());
                     None
                 }
-                Ok(Err(errors)) => Some(errors),
+                Ok(build::Build::Failed(errors)) => Some(errors),
                 Err(why) => Some(why.to_string()),
             };
             code.build += 1;

@@ -2,6 +2,7 @@
 
 use crate::error::CliError;
 use crate::targets::Binary;
+use anyhow::{Context, bail};
 use scenario::line::{Line, RunLine, RunVerdict};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -48,13 +49,13 @@ impl Script {
     ///
     /// # Errors
     /// Returns an error if no line declares the servers.
-    pub fn parse(text: &str) -> Result<Script, String> {
+    pub fn parse(text: &str) -> anyhow::Result<Script> {
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
         let (head, steps): (Vec<&str>, Vec<&str>) = lines.filter(|line| !line.is_empty()).partition(|line| {
             line.split_whitespace().next().is_some_and(|verb| SETUP_KEYWORDS.contains(&verb))
         });
         if !head.iter().any(|line| line.starts_with("servers ")) {
-            return Err("not a valid script: it needs a line such as `servers s1 s2 s3`".to_owned());
+            bail!("not a valid script: it needs a line such as `servers s1 s2 s3`");
         }
         Ok(Script { head: head.join("\n"), steps: steps.into_iter().map(str::to_owned).collect() })
     }
@@ -122,8 +123,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(parts: Vec<(&'static str, String)>, questions: Value) -> Result<Session, CliError> {
-        let folder = TempDir::with_prefix("raftlab-")
-            .map_err(|why| CliError::failed(format!("cannot create a temporary directory: {why}")))?;
+        let folder = TempDir::with_prefix("raftlab-").context("cannot create a temporary directory")?;
         Ok(Session { folder, parts, questions, last: Mutex::default() })
     }
 
@@ -281,7 +281,7 @@ pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> 
         return Err(CliError::usage(format!("{shown} already exists: choose another name")));
     }
     let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, script.text()));
-    written.map_err(|why| CliError::failed(format!("cannot write {shown}: {why}")))?;
+    written.with_context(|| format!("cannot write {shown}"))?;
     Ok(format!(
         "{shown}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and every rule \
          must hold\ncargo labs step {shown}    continue from there"

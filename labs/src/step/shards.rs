@@ -5,6 +5,7 @@
 
 use crate::error::CliError;
 use crate::targets::{Binary, Workspace};
+use anyhow::Context;
 use scenario::line::RunVerdict;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -68,8 +69,7 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
 /// Runs a session that begins with these steps, until the input ends.
 pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<ExitCode, CliError> {
     let directory = crate::targets::results_directory(&crate::targets::directory(&workspace.root));
-    std::fs::create_dir_all(&directory)
-        .map_err(|why| CliError::failed(format!("cannot create {}: {why}", directory.display())))?;
+    std::fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     let (script, mut program) = (directory.join("shards.script"), build(workspace)?);
     println!(
         "Try `put k7 a`, then `join g2 alone`. Type `help` to list the steps, or `undo`, `reload` or `quit`."

@@ -4,6 +4,7 @@
 //! one that finished.
 
 use crate::error::CliError;
+use anyhow::Context;
 use scenario::line::{Line, Listed, RunLine};
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader};
@@ -177,9 +178,8 @@ impl Binary {
     pub fn move_aside(&self, name: &str) -> Result<Binary, CliError> {
         let stem = self.path.file_stem().unwrap_or_default().display();
         let path = self.path.with_file_name(format!("{stem}.{name}{}", std::env::consts::EXE_SUFFIX));
-        std::fs::rename(&self.path, &path).map_err(|why| {
-            CliError::failed(format!("cannot rename the test program {}: {why}", self.path.display()))
-        })?;
+        std::fs::rename(&self.path, &path)
+            .with_context(|| format!("cannot rename the test program {}", self.path.display()))?;
         Ok(Binary { path, ..self.clone() })
     }
 
@@ -191,9 +191,7 @@ impl Binary {
         let part = path.with_extension("part");
         // An older program at `path` may still be running, so it is replaced instead of overwritten.
         let copied = std::fs::copy(&self.path, &part).and_then(|_| std::fs::rename(&part, path));
-        copied.map_err(|why| {
-            CliError::failed(format!("cannot copy the test program {}: {why}", self.path.display()))
-        })?;
+        copied.with_context(|| format!("cannot copy the test program {}", self.path.display()))?;
         Ok(Binary { path: path.to_owned(), ..self.clone() })
     }
 

@@ -2,6 +2,7 @@
 
 use super::Binary;
 use crate::error::CliError;
+use anyhow::Context;
 use std::io::Read;
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -42,8 +43,7 @@ impl Binary {
     /// Returns the program's error message if this system does not support isolated cores.
     pub fn isolated(&self) -> Result<(Binary, Cores), CliError> {
         let folder = tempfile::Builder::new().prefix("raftlab-").tempdir();
-        let folder = folder
-            .map_err(|why| CliError::failed(format!("cannot create a directory for the socket: {why}")))?;
+        let folder = folder.context("cannot create a directory for the socket")?;
         let socket = folder.path().join("cores");
         let mut command = self.command("cores");
         let program = command.arg(&socket).stderr(Stdio::piped()).spawn();

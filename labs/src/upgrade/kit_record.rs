@@ -7,6 +7,7 @@
 //! maintains.
 
 use crate::files::Files;
+use anyhow::{anyhow, bail};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use toml_edit::DocumentMut;
@@ -53,12 +54,12 @@ impl KitRecord {
     ///
     /// # Errors
     /// On error, returns a phrase to follow the file name, for example "cannot be read: …".
-    pub fn parse(text: &str) -> Result<KitRecord, String> {
+    pub fn parse(text: &str) -> anyhow::Result<KitRecord> {
         let format = text.parse::<DocumentMut>().ok().and_then(|record| record.get("format")?.as_integer());
         if format.is_some_and(|format| format > FORMAT_VERSION) {
-            return Err("has a newer format than this version of `cargo labs` supports".to_owned());
+            bail!("has a newer format than this version of `cargo labs` supports");
         }
-        toml_edit::de::from_str(text).map_err(|why| format!("cannot be read: {}", why.to_string().trim_end()))
+        toml_edit::de::from_str(text).map_err(|why| anyhow!("cannot be read: {}", why.to_string().trim_end()))
     }
 
     /// Serializes the record.

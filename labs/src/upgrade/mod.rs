@@ -12,6 +12,7 @@ use crate::error::CliError;
 use crate::files::{self, Files};
 use crate::git::Git;
 use crate::targets::Workspace;
+use anyhow::{Context, anyhow, bail};
 use kit_record::KitRecord;
 use plan::{Plan, Starter};
 use std::collections::BTreeSet;
@@ -29,12 +30,12 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
         ))
     })?;
     let (_clone, directory) = fetch_starter(&arguments.starter)?;
-    let new = files::read_workspace(&directory).map_err(CliError::failed)?;
+    let new = files::read_workspace(&directory)?;
     let new =
-        Starter::from_files(new).map_err(|why| CliError::usage(format!("{} {why}", arguments.starter)))?;
+        Starter::from_files(new).map_err(|why| CliError::usage(format!("{} {why:#}", arguments.starter)))?;
     let here = read_tree(&root, &record, &new.files).map_err(|why| {
         CliError::usage(format!(
-            "this tree {why}. The new starter may have a newer upgrade command. To use it, run this from the \
+            "this tree {why:#}. The new starter may have a newer upgrade command. To use it, run this from the \
              current directory: cargo run --manifest-path {}/Cargo.toml --package labs -- upgrade {0}",
             arguments.starter
         ))
@@ -55,7 +56,7 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     })?;
     reject_uncommitted(&git, &here.files, &plan)?;
     commit(&root, &git, &here.files, &plan)?;
-    let after = git.run(&["rev-parse", "--short", "HEAD"]).map_err(CliError::failed)?;
+    let after = git.run(&["rev-parse", "--short", "HEAD"])?;
     print!("{}", text::upgraded(&plan, &new.list, &before, &after));
     Ok(ExitCode::SUCCESS)
 }
@@ -73,12 +74,11 @@ fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> 
             "no such directory {starter}: specify the new starter's directory or repository URL"
         )));
     }
-    let clone = tempfile::tempdir()
-        .map_err(|why| CliError::failed(format!("cannot create a directory for the clone: {why}")))?;
+    let clone = tempfile::tempdir().context("cannot create a directory for the clone")?;
     // Git inherits the terminal because it may have to prompt for a password.
     let mut git = Command::new("git");
     git.args(["clone", "--quiet", "--", starter]).arg(clone.path()).stdout(Stdio::null());
-    let status = git.status().map_err(|why| CliError::failed(format!("cannot start git: {why}")))?;
+    let status = git.status().context("cannot start git")?;
     if !status.success() {
         return Err(CliError::usage(format!("cannot clone {starter}: see git's message above")));
     }
@@ -88,9 +88,9 @@ fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> 
 
 /// Reads the files of this tree that belong to the old or the new kit. `record` is the contents of the tree's own
 /// record.
-fn read_tree(root: &Path, record: &str, new: &Files) -> Result<Starter, String> {
+fn read_tree(root: &Path, record: &str, new: &Files) -> anyhow::Result<Starter> {
     let old = KitRecord::parse(record)
-        .map_err(|why| format!("cannot be upgraded: its {} {why}", kit_record::PATH))?;
+        .map_err(|why| anyhow!("cannot be upgraded: its {} {why}", kit_record::PATH))?;
     let crates = files::paths_below(&root.join(kit_record::VENDOR)).unwrap_or_default();
     let crates = crates.into_iter().map(|path| format!("{}{path}", kit_record::VENDOR));
     let paths: BTreeSet<String> = old.files.keys().chain(new.keys()).cloned().chain(crates).collect();
@@ -100,7 +100,7 @@ fn read_tree(root: &Path, record: &str, new: &Files) -> Result<Starter, String> 
 /// Rejects an upgrade that would replace uncommitted changes.
 fn reject_uncommitted(git: &Git, here: &Files, plan: &Plan) -> Result<(), CliError> {
     let paths = |arguments: &[&str]| -> Result<BTreeSet<String>, CliError> {
-        Ok(git.paths(arguments).map_err(CliError::failed)?.into_iter().collect())
+        Ok(git.paths(arguments)?.into_iter().collect())
     };
     let tracked = paths(&["ls-files", "-z"])?;
     let changed = paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
@@ -133,9 +133,9 @@ fn commit(root: &Path, git: &Git, here: &Files, plan: &Plan) -> Result<(), CliEr
     let Err(why) = committed else { return Ok(()) };
     let undone = write(root, plan.changes.keys().map(|path| (path, here.get(path)))).and_then(|()| stage());
     Err(CliError::failed(match undone {
-        Ok(_) => format!("nothing was changed: {why}"),
+        Ok(_) => format!("nothing was changed: {why:#}"),
         Err(worse) => {
-            format!("{why}. The changes could not be undone ({worse}): run `git restore .`")
+            format!("{why:#}. The changes could not be undone ({worse:#}): run `git restore .`")
         }
     }))
 }
@@ -144,7 +144,7 @@ fn commit(root: &Path, git: &Git, here: &Files, plan: &Plan) -> Result<(), CliEr
 fn write<'a>(
     root: &Path,
     files: impl Iterator<Item = (&'a String, Option<&'a Vec<u8>>)>,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     for (path, text) in files {
         match text {
             Some(text) => files::write(&Files::from([(path.clone(), text.clone())]), root)?,
@@ -153,7 +153,7 @@ fn write<'a>(
                 if let Err(why) = std::fs::remove_file(&path)
                     && why.kind() != std::io::ErrorKind::NotFound
                 {
-                    return Err(format!("cannot delete {}: {why}", path.display()));
+                    bail!("cannot delete {}: {why}", path.display());
                 }
                 // Also removes folders that are now empty. The loop ends at the first non-empty folder, which cannot be
                 // removed.

@@ -9,6 +9,7 @@ use super::kit_record::{self, KitRecord};
 use crate::files::Files;
 use crate::signatures;
 use crate::student_files::{self, StudentFiles};
+use anyhow::{Context, anyhow, bail, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A kit file that cargo modifies and can always regenerate.
@@ -30,15 +31,14 @@ impl Starter {
     ///
     /// # Errors
     /// On error, returns a phrase to follow the starter's name, for example "is not a starter: …".
-    pub fn from_files(files: Files) -> Result<Starter, String> {
+    pub fn from_files(files: Files) -> anyhow::Result<Starter> {
         let text = |path: &str| {
-            let bytes = files.get(path).ok_or_else(|| format!("is not a starter: it has no {path}"))?;
-            Ok::<_, String>(String::from_utf8_lossy(bytes).into_owned())
+            let bytes = files.get(path).with_context(|| format!("is not a starter: it has no {path}"))?;
+            anyhow::Ok(String::from_utf8_lossy(bytes).into_owned())
         };
         let record = KitRecord::parse(&text(kit_record::PATH)?)
-            .map_err(|why| format!("cannot be used: its {} {why}", kit_record::PATH))?;
-        let list = StudentFiles::parse(&text(student_files::PATH)?)
-            .map_err(|why| format!("cannot be used: {why}"))?;
+            .map_err(|why| anyhow!("cannot be used: its {} {why}", kit_record::PATH))?;
+        let list = StudentFiles::parse(&text(student_files::PATH)?).context("cannot be used")?;
         Ok(Starter { files, record, list })
     }
 
@@ -85,7 +85,7 @@ enum Decision {
 ///
 /// # Errors
 /// Returns an error if the solution of a requested part is not released.
-pub fn plan(here: &Starter, new: &Starter, take: &[String]) -> Result<Plan, String> {
+pub fn plan(here: &Starter, new: &Starter, take: &[String]) -> anyhow::Result<Plan> {
     check_released(new, take)?;
     let taken = new.files_of(|lab| take.contains(lab));
     let new_solutions: Vec<&String> =
@@ -155,18 +155,17 @@ fn decide_for_kit(path: &str, old: Option<&String>, new: Option<&String>, is_edi
 }
 
 /// Rejects requests for solutions that the new starter does not contain.
-fn check_released(new: &Starter, take: &[String]) -> Result<(), String> {
+fn check_released(new: &Starter, take: &[String]) -> anyhow::Result<()> {
     for lab in take {
         new.list.position(lab)?;
         if new.record.solved.is_empty() {
-            return Err("the new starter contains no solutions".to_owned());
+            bail!("the new starter contains no solutions");
         }
-        if !new.record.solved.contains(lab) {
-            return Err(format!(
-                "the new starter does not contain the solution to {lab}; available solutions: {}",
-                new.record.solved.join(", ")
-            ));
-        }
+        ensure!(
+            new.record.solved.contains(lab),
+            "the new starter does not contain the solution to {lab}; available solutions: {}",
+            new.record.solved.join(", ")
+        );
     }
     Ok(())
 }

@@ -8,22 +8,26 @@ use std::process::Stdio;
 /// The maximum number of errors to show after the first, one line each.
 const MAX_SHORT_ERRORS: usize = 8;
 
-/// Builds the test programs that contain these tests or parts. The inner error contains the condensed compiler errors.
-pub(crate) fn build(
-    workspace: &Workspace,
-    tests: &[String],
-) -> Result<Result<Vec<Binary>, String>, CliError> {
+/// The result of a build.
+pub(crate) enum Build {
+    Succeeded(Vec<Binary>),
+    /// Contains the condensed compiler errors.
+    Failed(String),
+}
+
+/// Builds the test programs that contain these tests or parts.
+pub(crate) fn build(workspace: &Workspace, tests: &[String]) -> Result<Build, CliError> {
     let mut command = workspace.cargo();
     command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
     command.args(workspace.packages(tests)?.iter().flat_map(|name| ["--package", name]));
     let output = command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
     if output.status.success() {
-        return Ok(Ok(binaries(&messages)));
+        return Ok(Build::Succeeded(binaries(&messages)));
     }
     let errors = errors(&messages);
     let stderr = String::from_utf8_lossy(&output.stderr);
-    Ok(Err(if errors.is_empty() { stderr.trim_end().to_owned() } else { errors }))
+    Ok(Build::Failed(if errors.is_empty() { stderr.trim_end().to_owned() } else { errors }))
 }
 
 /// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and one line.

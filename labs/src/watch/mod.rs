@@ -18,6 +18,7 @@ use crate::progress::{Course, Outcome, list};
 use crate::run::{self, Selection};
 use crate::table::Row;
 use crate::targets::{Request, Seeds, Termination, Traces, Workspace};
+use build::Build;
 use scenario::last_result::SEEDS;
 use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::process::ExitCode;
@@ -78,8 +79,8 @@ impl Watch {
     /// Builds and runs the tests once. Returns false if a save interrupted them.
     fn build_and_run(&mut self) -> Result<bool, CliError> {
         let programs = match build::build(&self.workspace, &self.wanted)? {
-            Ok(programs) => programs,
-            Err(errors) => {
+            Build::Succeeded(programs) => programs,
+            Build::Failed(errors) => {
                 println!("\n{errors}\n\nThe code does not compile, so no tests were run.");
                 return Ok(true);
             }

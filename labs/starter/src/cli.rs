@@ -2,6 +2,7 @@
 
 use crate::Style;
 use crate::added::Assistants;
+use anyhow::anyhow;
 use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroU64;
 use std::path::PathBuf;
@@ -61,8 +62,8 @@ pub struct CheckArguments {
     pub seeds: NonZeroU64,
 }
 
-fn parse_seed_count(text: &str) -> Result<NonZeroU64, String> {
+fn parse_seed_count(text: &str) -> anyhow::Result<NonZeroU64> {
     text.parse().map_err(|_| {
-        "the number of seeds must be a whole number of at least 1, for example --seeds 10".to_owned()
+        anyhow!("the number of seeds must be a whole number of at least 1, for example --seeds 10")
     })
 }

@@ -16,6 +16,7 @@ mod selection;
 mod unreleased;
 mod vendor;
 
+use anyhow::{anyhow, bail};
 use clap::ValueEnum;
 use labs::files::{self, Files};
 use labs::student_files::{self, Part, StudentFiles};
@@ -80,30 +81,27 @@ impl Default for Handout<'_> {
 ///
 /// # Errors
 /// Returns an error if a part does not exist, or if markers or lists are invalid.
-pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
+pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut list = StudentFiles::load(root)?;
-    let count_up_to =
-        |last: Option<&str>| last.map(|lab| Ok::<_, String>(list.position(lab)? + 1)).transpose();
+    let count_up_to = |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
     let released = count_up_to(handout.through)?.unwrap_or(list.parts.len());
     let solved = count_up_to(handout.solved)?.unwrap_or(0);
     if let (true, Some(last), Some(lab)) = (solved > released, handout.through, handout.solved) {
-        return Err(format!(
-            "cannot include the solution to {lab}, because only the parts up to {last} are included"
-        ));
+        bail!("cannot include the solution to {lab}, because only the parts up to {last} are included");
     }
     let is_solved_core =
         |part: &Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
     if let (Style::Open, Some(part)) =
         (handout.style, list.parts[..solved].iter().find(|part| is_solved_core(part)))
     {
-        return Err(format!(
+        bail!(
             "cannot include a solution to {} in the open style, where students design the Raft core themselves; \
              create a guided starter for students who need one",
             part.lab
-        ));
+        );
     }
     let course = files::read_workspace(root)?;
-    let regions = regions_by_file(&course, &list).map_err(|wrong| wrong.join("\n       "))?;
+    let regions = regions_by_file(&course, &list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
     let mut files = selection::select(&course);
     // The root file of each crate that contains student code, and whether the crate has stubs.
     let mut crates: BTreeMap<String, bool> = BTreeMap::new();
@@ -141,7 +139,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
 ///
 /// # Errors
 /// Returns an error if the workspace or the list of students' files cannot be read.
-pub fn invalid_markers(root: &Path) -> Result<Vec<String>, String> {
+pub fn invalid_markers(root: &Path) -> anyhow::Result<Vec<String>> {
     let (course, list) = (files::read_workspace(root)?, StudentFiles::load(root)?);
     Ok(regions_by_file(&course, &list).err().unwrap_or_default())
 }

@@ -11,7 +11,7 @@ const CONFIG: &str = ".cargo/config.toml";
 
 /// Removes references to unneeded files, crates and dependencies from the manifests and aliases in `files`. `course`
 /// contains every file in the course.
-pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
+pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     let packages: Vec<String> = files
         .keys()
         .filter_map(|path| path.strip_suffix(MANIFEST)?.strip_suffix('/'))
@@ -55,7 +55,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
 }
 
 /// Returns the third-party crates in the course's lock file that these dependencies do not need.
-fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> Result<BTreeSet<String>, String> {
+fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<BTreeSet<String>> {
     if !course.contains_key(LOCK) {
         return Ok(BTreeSet::new());
     }
@@ -140,7 +140,7 @@ fn dependencies_of(manifest: &DocumentMut) -> BTreeSet<String> {
 }
 
 /// Removes the aliases that run one of these packages.
-fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> Result<(), String> {
+fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result<()> {
     if !files.contains_key(CONFIG) {
         return Ok(());
     }

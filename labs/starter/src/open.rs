@@ -6,6 +6,7 @@
 //! - Rejected: a second kit.
 
 use crate::{ALLOW_IN_FILE, insert_below_docs, regions};
+use anyhow::{Context, anyhow};
 use labs::files::Files;
 use labs::student_files::{self, CORE_DIR, OWN_CORE, Part, StudentFiles};
 use toml_edit::DocumentMut;
@@ -29,10 +30,10 @@ const HINTS: &str = "labs/hints/";
 ///
 /// # Errors
 /// Returns an error if something that must be changed does not exist.
-pub fn convert(files: &mut Files) -> Result<StudentFiles, String> {
+pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let guided = StudentFiles::parse(&text(files, student_files::PATH)?)?;
     let open = guided.for_open_style();
-    let list = toml_edit::ser::to_string_pretty(&open).map_err(|why| why.to_string())?;
+    let list = toml_edit::ser::to_string_pretty(&open)?;
     files.insert(student_files::PATH.to_owned(), format!("{LIST_HEAD}{list}").into_bytes());
     let core: Vec<&str> = guided.all().flat_map(|part| &part.files).map(String::as_str).collect();
     let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
@@ -50,19 +51,19 @@ pub fn convert(files: &mut Files) -> Result<StudentFiles, String> {
 }
 
 /// Returns the students' file with stubs.
-fn own_core() -> Result<String, String> {
-    let regions = regions::find(TEMPLATE).map_err(|why| why.sentence)?;
+fn own_core() -> anyhow::Result<String> {
+    let regions = regions::find(TEMPLATE).map_err(|error| anyhow!(error.sentence))?;
     let stubs = regions::replace_bodies(TEMPLATE, &regions, |region, _| regions::stub(region));
     Ok(insert_below_docs(&stubs, ALLOW_IN_FILE))
 }
 
 /// Returns the functions in these files that students write in the guided style, except those whose names are ordinary
 /// words.
-fn functions(files: &Files, core: &[&str]) -> Result<Vec<String>, String> {
+fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
     let mut functions = Vec::new();
     for path in core {
         let regions =
-            regions::find(&text(files, path)?).map_err(|why| format!("{path}: {}", why.sentence))?;
+            regions::find(&text(files, path)?).map_err(|why| anyhow!("{path}: {}", why.sentence))?;
         functions.extend(regions.into_iter().map(|region| region.function).filter(|name| name.contains('_')));
     }
     Ok(functions)
@@ -74,7 +75,7 @@ fn convert_handouts(
     guided: &StudentFiles,
     core: &[&str],
     functions: &[String],
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     let is_of_core = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
     for Part { lab, .. } in guided.all().filter(is_of_core) {
         files.remove(&format!("{HINTS}{lab}.toml"));
@@ -96,7 +97,7 @@ fn convert_handouts(
     edit_file(files, &format!("{BOOK}SUMMARY.md"), |text| {
         Some(text.replace(between(text, "\n- [Figure 2, line by line]", "\n")?, ""))
     })?;
-    let first = regions::find(TEMPLATE).map_err(|why| why.sentence)?.swap_remove(0);
+    let first = regions::find(TEMPLATE).map_err(|error| anyhow!(error.sentence))?.swap_remove(0);
     let line = 1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
     let said =
         format!("not implemented: {}: {}: {} ({OWN_CORE}:{line})", first.lab, first.function, first.sentence);
@@ -107,7 +108,7 @@ fn convert_handouts(
     for (path, bytes) in files.iter_mut() {
         if path.starts_with(HINTS) {
             let hints = without_hints_on(functions, &String::from_utf8_lossy(bytes));
-            *bytes = hints.map_err(|why| format!("{path}: {why}"))?.into_bytes();
+            *bytes = hints.with_context(|| path.clone())?.into_bytes();
         } else if path.starts_with(BOOK) && path.ends_with(".md") {
             let text = String::from_utf8_lossy(bytes).into_owned();
             *bytes = core.iter().fold(text, |text, file| text.replace(file, OWN_CORE)).into_bytes();
@@ -117,8 +118,8 @@ fn convert_handouts(
 }
 
 /// Returns a hints file without the entries that mention any of these functions.
-fn without_hints_on(functions: &[String], text: &str) -> Result<String, String> {
-    let mut hints: DocumentMut = text.parse().map_err(|why: toml_edit::TomlError| why.to_string())?;
+fn without_hints_on(functions: &[String], text: &str) -> anyhow::Result<String> {
+    let mut hints: DocumentMut = text.parse()?;
     for (_, topics) in hints.iter_mut() {
         if let Some(topics) = topics.as_array_of_tables_mut() {
             topics.retain(|topic| {
@@ -130,15 +131,15 @@ fn without_hints_on(functions: &[String], text: &str) -> Result<String, String> 
     Ok(hints.to_string())
 }
 
-fn text(files: &Files, path: &str) -> Result<String, String> {
+fn text(files: &Files, path: &str) -> anyhow::Result<String> {
     let bytes =
-        files.get(path).ok_or_else(|| format!("the open style requires {path}, which does not exist"))?;
+        files.get(path).with_context(|| format!("the open style requires {path}, which does not exist"))?;
     Ok(String::from_utf8_lossy(bytes).into_owned())
 }
 
 /// Edits a file. `new` returns `None` if it cannot find the text to replace.
-fn edit_file(files: &mut Files, path: &str, new: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
-    let new = new(&text(files, path)?).ok_or_else(|| {
+fn edit_file(files: &mut Files, path: &str, new: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
+    let new = new(&text(files, path)?).with_context(|| {
         format!(
             "cannot adapt {path} to the open style, because the text to replace was not found; see \
             labs/starter/src/open.rs"

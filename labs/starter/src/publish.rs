@@ -35,7 +35,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let (count, repository) =
         write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|why| {
             CliError::failed(format!(
-                "{why}. The directory {} is incomplete; delete it and try again",
+                "{why:#}. The directory {} is incomplete; delete it and try again",
                 out.display()
             ))
         })?;
@@ -79,7 +79,7 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
 }
 
 /// Returns the names of the parts whose solution is included.
-fn solved_parts(root: &Path, handout: &Handout<'_>) -> Result<Vec<String>, String> {
+fn solved_parts(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Vec<String>> {
     let Some(last) = handout.solved else { return Ok(Vec::new()) };
     let list = StudentFiles::load(root)?;
     let count = list.position(last)? + 1;
@@ -94,7 +94,7 @@ fn write(
     files: &Files,
     solved: Vec<String>,
     with_crates: bool,
-) -> Result<(usize, String), String> {
+) -> anyhow::Result<(usize, String)> {
     files::write(files, out)?;
     let starter = Workspace { root: out.to_owned(), target_directory: None };
     // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove them on the first
@@ -134,7 +134,7 @@ fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
              will not include its files; move it elsewhere before you publish it."
         ),
         (Err(why), _) => format!(
-            "note: it is not a git repository yet, because {why}. Students need one to upgrade: run `git \
+            "note: it is not a git repository yet, because {why:#}. Students need one to upgrade: run `git \
              init`, `git add --all` and `git commit` there."
         ),
     }

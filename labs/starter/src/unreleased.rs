@@ -6,6 +6,7 @@
 //! - Rejected: Cargo features in the kit.
 
 use crate::insert_below_docs;
+use anyhow::Context;
 use labs::files::Files;
 use labs::student_files::{self, Part};
 use toml_edit::{ArrayOfTables, DocumentMut, Item};
@@ -20,7 +21,7 @@ const LATER_PARTS_NOTE: &str = "
 ";
 
 /// Removes the tests of these parts, and records in the list of students' files that the parts come later.
-pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> Result<(), String> {
+pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Result<()> {
     if parts.is_empty() {
         return Ok(());
     }
@@ -48,7 +49,7 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> Result<(), St
     remove_unused_scripts(files);
     let list = files
         .get_mut(student_files::PATH)
-        .ok_or_else(|| format!("{} does not exist", student_files::PATH))?;
+        .with_context(|| format!("{} does not exist", student_files::PATH))?;
     *list = with_later_parts(&String::from_utf8_lossy(list), parts.len())?.into_bytes();
     Ok(())
 }
@@ -73,15 +74,11 @@ fn remove_unused_scripts(files: &mut Files) {
 }
 
 /// Returns the list of students' files with its last `count` parts marked as `later`.
-fn with_later_parts(list: &str, count: usize) -> Result<String, String> {
-    let unreadable = |why: &dyn std::fmt::Display| format!("cannot read {}: {why}", student_files::PATH);
-    let mut list: DocumentMut = list.parse().map_err(|why: toml_edit::TomlError| unreadable(&why))?;
-    let parts = list.get_mut("part").and_then(Item::as_array_of_tables_mut).ok_or_else(|| {
-        unreadable(
-            &"it has no \
-            parts",
-        )
-    })?;
+fn with_later_parts(list: &str, count: usize) -> anyhow::Result<String> {
+    let context = || format!("cannot read {}", student_files::PATH);
+    let mut list: DocumentMut = list.parse().with_context(context)?;
+    let parts = list.get_mut("part").and_then(Item::as_array_of_tables_mut);
+    let parts = parts.context("it has no parts").with_context(context)?;
     let released = parts.len().saturating_sub(count);
     let mut later = ArrayOfTables::new();
     while let Some(part) = parts.get(released).cloned() {

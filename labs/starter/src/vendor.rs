@@ -3,6 +3,7 @@
 //! Cargo vendors crates for every platform, including many that the course does not support. For crates that none of
 //! our platforms needs, only the manifest is kept, because cargo always reads it. That saves two thirds of the space.
 
+use anyhow::{Context, anyhow, bail};
 use labs::files::{self, Files};
 use labs::targets::{Workspace, cargo_spawn_error};
 use labs::upgrade::kit_record;
@@ -34,42 +35,38 @@ directory = \"vendor\"
 const KEEP_LINE_ENDINGS: &str = "/vendor/** -text\n";
 
 /// Downloads the dependencies into the starter, and configures cargo to use only the vendored copies.
-pub(crate) fn add(starter: &Workspace) -> Result<(), String> {
+pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
     let mut vendor = starter.cargo();
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]).stdin(Stdio::null());
-    let output = vendor.output().map_err(|why| cargo_spawn_error(why).sentence)?;
+    let output = vendor.output().map_err(cargo_spawn_error)?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
-        return Err(format!(
-            "cannot download the dependencies (network access is required): {}",
-            said.trim()
-        ));
+        bail!("cannot download the dependencies (network access is required): {}", said.trim());
     }
     for (path, lines) in [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)] {
         let text = std::fs::read_to_string(starter.root.join(path)).unwrap_or_default() + lines;
         files::write(&Files::from([(path.to_owned(), text.into_bytes())]), &starter.root)?;
     }
     let needed = needed_crates(starter)?;
-    let entries = std::fs::read_dir(starter.root.join(kit_record::VENDOR))
-        .map_err(|why| format!("cannot read vendor: {why}"))?;
+    let entries = std::fs::read_dir(starter.root.join(kit_record::VENDOR)).context("cannot read vendor")?;
     for entry in entries.flatten().filter(|entry| !needed.contains(&*entry.file_name().to_string_lossy())) {
         let path = entry.path();
-        keep_manifest_only(&path).map_err(|why| format!("cannot empty {}: {why}", path.display()))?;
+        keep_manifest_only(&path).with_context(|| format!("cannot empty {}", path.display()))?;
     }
     Ok(())
 }
 
 /// Returns the folders of the crates that at least one of our platforms needs. Each platform is queried separately: for
 /// several at once, cargo also lists dependencies that only apply to a combination of them.
-fn needed_crates(starter: &Workspace) -> Result<BTreeSet<String>, String> {
+fn needed_crates(starter: &Workspace) -> anyhow::Result<BTreeSet<String>> {
     let mut needed = BTreeSet::new();
     for platform in PLATFORMS {
         let mut metadata = starter.cargo();
         metadata.args(["metadata", "--offline", "--format-version", "1", "--filter-platform", platform]);
-        let output = metadata.stdin(Stdio::null()).output().map_err(|why| cargo_spawn_error(why).sentence)?;
+        let output = metadata.stdin(Stdio::null()).output().map_err(cargo_spawn_error)?;
         let said = String::from_utf8_lossy(&output.stderr);
         let metadata: Value = serde_json::from_slice(&output.stdout)
-            .map_err(|_| format!("cargo cannot read the vendored crates: {}", said.trim()))?;
+            .map_err(|_| anyhow!("cargo cannot read the vendored crates: {}", said.trim()))?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         needed.extend(packages.filter_map(|package| {
             Some(format!("{}-{}", package["name"].as_str()?, package["version"].as_str()?))

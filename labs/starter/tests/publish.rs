@@ -38,7 +38,7 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
             "{said}{wrong}"
         );
         let git = Git::at(&out);
-        assert_eq!(git.run(&["status", "--porcelain"]), Ok(String::new()));
+        assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), "");
         let starter =
             Starter::from_files(files::read_workspace(&out).expect("files")).expect("`upgrade` accepts it");
         assert_eq!(starter.record.solved, ["lab2a"]);

@@ -136,7 +136,8 @@ fn solutions_can_be_included_part_by_part() {
         (text(&files, "raft/src/log.rs"), text(&files, "raft/src/lib.rs")),
         (LOG.to_owned(), format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\n"))
     );
-    let unknown = generate(workspace.path(), &solved("lab9")).expect_err("the part does not exist");
+    let unknown =
+        generate(workspace.path(), &solved("lab9")).expect_err("the part does not exist").to_string();
     assert_eq!(unknown, "unknown part `lab9`; known parts: lab2a, lab2b");
 }
 
@@ -188,7 +189,8 @@ fn later_parts_have_stubs_but_no_tests() {
         assert!(!text.contains("raft/src/log.rs"), "{path}: {text}");
     }
     let both = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
-    let refused = generate(workspace.path(), &both).expect_err("this solution cannot be included");
+    let refused =
+        generate(workspace.path(), &both).expect_err("this solution cannot be included").to_string();
     assert_eq!(
         refused,
         "cannot include the solution to lab2b, because only the parts up to lab2a are \
@@ -272,14 +274,17 @@ fn invalid_markers_and_lists_are_rejected() {
     ];
     for (path, changed, sentence) in cases {
         let workspace = workspace(&[(path, changed)]);
-        assert_eq!(invalid_markers(workspace.path()), Ok(vec![sentence.to_owned()]));
-        assert_eq!(generate(workspace.path(), &Handout::default()), Err(sentence.to_owned()));
+        assert_eq!(invalid_markers(workspace.path()).expect("the workspace is readable"), [sentence]);
+        assert_eq!(
+            generate(workspace.path(), &Handout::default()).expect_err("a marker is invalid").to_string(),
+            sentence
+        );
     }
 }
 
 #[test]
 fn the_list_of_files_is_checked() {
-    let parse = |text: &str| StudentFiles::parse(text).expect_err("the list is invalid");
+    let parse = |text: &str| StudentFiles::parse(text).expect_err("the list is invalid").to_string();
     let twice = parse("[[part]]\nlab = \"lab2a\"\nfiles = []\n[[part]]\nlab = \"lab2a\"\nfiles = []\n");
     assert_eq!(twice, "labs/student-files.toml: duplicate part lab2a: use one table per part");
     for path in ["../secret.rs", "/etc/passwd", "raft\\\\src\\\\x.rs"] {
@@ -320,7 +325,7 @@ fn the_readme_names_the_package_of_tests_in_a_subfolder() {
 fn this_workspace_is_valid() {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
-    assert_eq!(invalid_markers(root), Ok(vec![]));
+    assert_eq!(invalid_markers(root).expect("the workspace is readable"), [""; 0]);
 }
 
 /// Students who design the Raft core themselves get its interface, and no mention of the guided functions.
@@ -367,7 +372,7 @@ fn the_open_style_has_only_the_interface() {
     }
     assert!(told.is_empty(), "{told:#?}");
     let solved = Handout { solved: Some("lab2a"), ..open };
-    let refused = generate(root, &solved).expect_err("the open style has no solution");
+    let refused = generate(root, &solved).expect_err("the open style has no solution").to_string();
     assert!(refused.starts_with("cannot include a solution to lab2a in the open style"), "{refused}");
 }
 

@@ -110,7 +110,7 @@ fn recordings_of_other_scripts_are_rejected() {
         (StoryFiles { script: "", ..two }, "the script has no title"),
     ];
     for (files, sentence) in cases {
-        let said = pages(&files, false).expect_err("the demo is invalid");
+        let said = pages(&files, false).expect_err("the demo is invalid").to_string();
         let kit = said.starts_with("the demo figure8 is corrupt: ")
             && said.ends_with(
                 "This is a bug in the \
@@ -121,7 +121,8 @@ fn recordings_of_other_scripts_are_rejected() {
     // A script without its last scene does not match its recordings.
     let (shorter, _) = two.script.rsplit_once("\n\n").expect("scenes");
     let shorter: &'static str = Box::leak(shorter.to_owned().into_boxed_str());
-    let said = pages(&StoryFiles { script: shorter, ..two }, false).expect_err("the demo is invalid");
+    let said =
+        pages(&StoryFiles { script: shorter, ..two }, false).expect_err("the demo is invalid").to_string();
     assert!(said.contains("the trace continues after the last line of the script"), "{said}");
 }
 

@@ -16,7 +16,7 @@ fn workspace() -> tempfile::TempDir {
     place
 }
 
-fn paths(root: &Path) -> Result<Vec<String>, String> {
+fn paths(root: &Path) -> anyhow::Result<Vec<String>> {
     files::read_workspace(root).map(|files| files.into_keys().collect())
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn ignored_files_are_excluded() {
     testkit::program("git");
     let place = workspace();
     Git::at(place.path()).run(&["init", "--quiet"]).expect("a repository");
-    assert_eq!(paths(place.path()), Ok(vec![".gitignore".to_owned(), "Cargo.toml".to_owned()]));
+    assert_eq!(paths(place.path()).expect("the files"), [".gitignore", "Cargo.toml"]);
 }
 
 /// Git refuses to read a repository that is corrupt or owned by another user, so there is no way to tell which files
@@ -33,11 +33,11 @@ pub(crate) fn an_unreadable_checkout_is_an_error() {
     testkit::program("git");
     let place = workspace();
     fs::write(place.path().join(".git"), "gitdir: nowhere\n").expect("a file");
-    let said = paths(place.path()).expect_err("git cannot read this repository");
+    let said = format!("{:#}", paths(place.path()).expect_err("git cannot read this repository"));
     assert!(said.contains("git ls-files failed: fatal: ") && said.contains("nowhere"), "{said}");
 }
 
 pub(crate) fn without_a_repository_all_files_are_included() {
     let place = workspace();
-    assert_eq!(paths(place.path()).map(|paths| paths.len()), Ok(3));
+    assert_eq!(paths(place.path()).expect("the files").len(), 3);
 }

@@ -61,8 +61,8 @@ fn only_code_that_affects_runs_changes_the_fingerprint() {
 #[test]
 fn fingerprints_are_stable() {
     let all = files("raft/tests/labs/lab2a.rs", SOURCE);
-    assert_eq!(code(&all).as_deref(), Ok("0f6c194dcffd514cae5792a4bf32373e"));
-    assert_eq!(kit(&all).as_deref(), Ok("c467f466385b3dd717d37686ec0c23a1"));
+    assert_eq!(code(&all).expect("valid Rust"), "0f6c194dcffd514cae5792a4bf32373e");
+    assert_eq!(kit(&all).expect("valid Rust"), "c467f466385b3dd717d37686ec0c23a1");
 }
 
 #[test]
@@ -75,7 +75,8 @@ fn packages_with_scenarios_are_found() {
 
 #[test]
 fn invalid_sources_are_reported_by_name() {
-    let said =
+    let error =
         hash_files(&files("raft/src/a.rs", "fn vote( {"), |_| true).expect_err("the source is invalid");
+    let said = format!("{error:#}");
     assert!(said.starts_with("raft/src/a.rs is not valid Rust: "), "{said}");
 }

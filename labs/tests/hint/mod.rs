@@ -185,7 +185,7 @@ fn hints_are_found_by_name() {
     let workspace = workspace();
     let course = Course::load(&workspace).expect("a course");
     let book = HintBook::read(&workspace.root, &course).expect("hints");
-    let name = |asked: &str| book.find(asked).map(|topic| topic.name()).map_err(|stop| stop.sentence);
+    let name = |asked: &str| book.find(asked).map(|topic| topic.name()).map_err(|error| error.message);
     assert_eq!(name("on_vote").as_deref(), Ok("on_vote"));
     assert_eq!(name("lab2a_02").as_deref(), Ok("lab2a_02_votes_once"));
     assert_eq!(name("e3").as_deref(), Ok("E3"));

@@ -3,13 +3,9 @@
 //! This program has two roles. Started directly, it is the test suite. Started by a command with `RAFTLAB_SUITE` set,
 //! it is a test program with simple scenarios.
 
-/// Lists the tests of a module.
-macro_rules! tests {
-    ($($name:ident),+ $(,)?) => {
-        pub(crate) const TESTS: &[(&str, fn())] =
-            &[$((concat!(module_path!(), "::", stringify!($name)), $name)),+];
-    };
-}
+#[macro_use]
+#[path = "../../scenario/tests/test_list/mod.rs"]
+mod test_list;
 
 mod seeds;
 mod shrunk;
@@ -35,15 +31,7 @@ fn main() -> ExitCode {
     let tests = seeds::TESTS.iter().chain(shrunk::TESTS);
     #[cfg(unix)]
     let tests = tests.chain(watch::TESTS);
-    let boxed = |(name, test): &(&str, fn())| -> scenario::ExtraTest {
-        let test = *test;
-        let run = move || {
-            test();
-            Ok(())
-        };
-        ((*name).trim_start_matches("made_up_suite::").to_owned(), Box::new(run))
-    };
-    scenario::main(&[], tests.map(boxed).collect())
+    scenario::main(&[], tests.map(test_list::extra_test).collect())
 }
 
 /// Runs a `cargo labs` command on the generated suite. Returns the exit code, standard output and standard error.

@@ -82,7 +82,9 @@ pub(crate) fn solutions_replace_files_only_on_request() {
         assert!(changes(&planned).contains(&"a.rs: solution".to_owned()) && planned.taken == ["a.rs"]);
         assert!(planned.solutions.is_empty());
     }
-    let refused = |lab: &str| plan(&old, &new, &[lab.to_owned()]).expect_err("the solution is not available");
+    let refused = |lab: &str| {
+        plan(&old, &new, &[lab.to_owned()]).expect_err("the solution is not available").to_string()
+    };
     assert_eq!(
         refused("lab2b"),
         "the new starter does not contain the solution to lab2b; available solutions: lab2a"
@@ -152,11 +154,11 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     for part in ["New part lab2b: b.rs.", "git restore --source ", "The solution to lab2a is available."] {
         assert!(said.contains(part), "{part}: {said}");
     }
-    assert_eq!(git.run(&["rev-list", "--count", "HEAD"]), Ok("3".to_owned()));
-    assert_eq!(git.run(&["status", "--porcelain"]), Ok(" M a.rs".to_owned()));
+    assert_eq!(git.run(&["rev-list", "--count", "HEAD"]).expect("git runs"), "3");
+    assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), " M a.rs");
     assert_eq!(["a.rs", "b.rs", "kit.rs"].map(|path| read(&mine, path)), ["mine, and better", "stub", "2"]);
     assert!(!mine.join("old").exists(), "a file that the new kit removed still exists");
-    assert_eq!(git.run(&["show", "HEAD~1:kit.rs"]), Ok("my own".to_owned()));
+    assert_eq!(git.run(&["show", "HEAD~1:kit.rs"]).expect("git runs"), "my own");
 
     let (code, said, _) = labs(&mine, &["upgrade", newer]);
     assert!(

@@ -117,7 +117,7 @@ impl States {
         }
         for server in states.servers.clone() {
             let disk = saved.get(&server).cloned().unwrap_or_default();
-            let outcome = scenario::run_unsimulated(|| ServerState::start(states.identity(server), disk))
+            let outcome = scenario::run_standalone(|| ServerState::start(states.identity(server), disk))
                 .map_err(panic_violation)?;
             let transition = states.intern(outcome);
             row.push(transition.server);
@@ -322,13 +322,13 @@ impl States {
                 EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
             };
             let identity = self.identity(self.servers[server]);
-            let transition = match scenario::run_unsimulated(|| from.after(identity, &event)) {
+            let transition = match scenario::run_standalone(|| from.after(identity, &event)) {
                 Ok(outcome) => self.intern(outcome),
-                Err(message) => Transition {
+                Err(abort) => Transition {
                     server: state,
                     sent: Box::default(),
                     deliverable: Rc::default(),
-                    broken: Some(Box::new(panic_violation(message))),
+                    broken: Some(Box::new(panic_violation(abort))),
                 },
             };
             self.transitions.insert((state, key), transition);
@@ -429,6 +429,7 @@ fn spend(row: &mut [u32], index: usize) {
     row[BUDGET + index / 8] -= 1 << (4 * (index % 8));
 }
 
-fn panic_violation(message: String) -> PropertyViolation {
+fn panic_violation(abort: scenario::Abort) -> PropertyViolation {
+    let message = scenario::describe_abort(abort);
     PropertyViolation { property: "no panic", source: "the handout", message: format!("the code {message}") }
 }

@@ -27,17 +27,13 @@ use std::process::ExitCode;
 /// Runs the tests that the command line selects.
 pub fn main() -> ExitCode {
     let tools = scenario::Tools {
-        play: |text| explore::play(text).map_err(|error| error.to_string()),
+        play: explore::play,
         presets: explore::presets,
-        explore: |text, digest, progress| {
-            explore::explore(text, digest, progress).map_err(|error| error.to_string())
-        },
+        explore: explore::explore,
         answer: explore::answer,
         // Lab 4B runs are already scripts.
         to_script: |name, seed| {
-            let script =
-                attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed));
-            script.map_err(|error| error.to_string())
+            attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed))
         },
     };
     scenario::main_with(&scenarios(), kit::tests().into_iter().chain(mine::tests()).collect(), Some(&tools))

@@ -4,6 +4,7 @@
 //! A script passes if every step is possible and no rule is violated.
 
 use crate::explore::play;
+use anyhow::{Context, bail};
 use scenario::{Ending, ExtraTest};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,13 +22,13 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
 fn test(file: PathBuf) -> ExtraTest {
     let name = file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let play_file = move || {
-        let text = fs::read_to_string(&file).map_err(|error| format!("{}: {error}", file.display()))?;
-        let run = play(&text).map_err(|error| format!("{}: {error}", file.display()))?;
+        let text = fs::read_to_string(&file).with_context(|| file.display().to_string())?;
+        let run = play(&text).with_context(|| file.display().to_string())?;
         let hint = format!("to see it, run `cargo labs step {}`", file.display());
         match run.ending {
             Ending::Completed if run.verdicts.failed().next().is_none() => Ok(()),
-            Ending::Expectation(unmet) => Err(format!("{} {} {hint}", unmet.sentence, unmet.expected)),
-            _ => Err(format!("the run violated a rule, or the code panicked; {hint}")),
+            Ending::Expectation(unmet) => bail!("{} {} {hint}", unmet.sentence, unmet.expected),
+            _ => bail!("the run violated a rule, or the code panicked; {hint}"),
         }
     };
     (format!("mine_{name}"), Box::new(play_file))

@@ -22,7 +22,7 @@ pub(crate) fn with_processes(mut others: Vec<ExtraTest>) -> Vec<ExtraTest> {
     others
 }
 
-fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> Result<(), String> {
+fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
     check_implemented()?;
     let result =
         Binaries::build().and_then(|programs| Cluster::start(programs, name)).and_then(|mut cluster| {
@@ -39,7 +39,7 @@ fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> Result<(), String> 
         });
     match result {
         Ok(()) => Ok(()),
-        Err(TestError::Failed(what)) => Err(what),
+        Err(TestError::Failed(what)) => anyhow::bail!(what),
         Err(TestError::NotJudged(why)) => {
             eprintln!("{name} was not judged: {}", why.trim_end());
             Ok(())
@@ -48,7 +48,7 @@ fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> Result<(), String> 
 }
 
 /// Fails immediately if recovery is not implemented, because building the servers takes minutes the first time.
-fn check_implemented() -> Result<(), String> {
+fn check_implemented() -> anyhow::Result<()> {
     let run = run_disk_scenario("lab5_servers", 0, async |disk| {
         let log = specimen(0, true);
         disk.recover(&log.power_cut(log.changes(), |_| true)).await;
@@ -56,10 +56,10 @@ fn check_implemented() -> Result<(), String> {
     });
     match run.ending {
         Ending::Aborted(Abort::NotImplemented(NotImplemented { what, place })) => {
-            Err(format!("not implemented: {} ({place})", what.trim_end_matches('.')))
+            anyhow::bail!("not implemented: {} ({place})", what.trim_end_matches('.'))
         }
         Ending::Aborted(Abort::Panic { message, place, .. }) => {
-            Err(format!("recovery panics on a new server's log: {message} ({place})"))
+            anyhow::bail!("recovery panics on a new server's log: {message} ({place})")
         }
         _ => Ok(()),
     }

@@ -68,16 +68,16 @@ fn parse(line: &str) -> Option<Step> {
 ///
 /// # Errors
 /// Returns a message that names the first invalid line.
-pub(crate) fn play(text: &str) -> Result<Run, String> {
+pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
     let lines =
         text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
     let step = |(line, number): (&str, u32)| {
         Ok((
             line.to_owned(),
-            parse(line).ok_or_else(|| format!("line {number}: invalid step {line:?}. {HELP}"))?,
+            parse(line).ok_or_else(|| anyhow::anyhow!("line {number}: invalid step {line:?}. {HELP}"))?,
         ))
     };
-    let steps = lines.skip(1).map(step).collect::<Result<Vec<_>, String>>()?;
+    let steps = lines.skip(1).map(step).collect::<anyhow::Result<Vec<_>>>()?;
     // A script may end while controllers are running.
     let setup =
         Setup { servers_per_group: 1, snapshots: false, without: &["K2"], ..Setup::new("script", 3, &[G1]) };

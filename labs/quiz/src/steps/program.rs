@@ -2,6 +2,7 @@
 
 use super::table::Table;
 use crate::question::deletions;
+use anyhow::Context;
 use fastrand::Rng;
 use labs::error::CliError;
 use labs::files;
@@ -64,7 +65,7 @@ impl StepProgram {
         seed: u64,
         reference: Option<&Path>,
     ) -> Result<(StepProgram, Sources, Vec<Version>), CliError> {
-        let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
+        let files = files::read_workspace(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let paths = &list.parts[list.position(part).map_err(CliError::usage)?].files;
@@ -116,9 +117,8 @@ impl StepProgram {
         let mut command = binary.command("steps");
         command.args([&self.part, &self.seed.to_string(), &versions.join(",")]);
         command.args(only.map(|number| number.to_string())).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command
-            .spawn()
-            .map_err(|why| CliError::failed(format!("cannot start {}: {why}", binary.path().display())))?;
+        let mut child =
+            command.spawn().with_context(|| format!("cannot start {}", binary.path().display()))?;
         let (sender, receiver) = mpsc::channel();
         let stdout = child.stdout.take().expect("the output is piped");
         std::thread::spawn(move || {

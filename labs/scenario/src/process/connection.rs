@@ -6,6 +6,7 @@ use super::{RequestHandler, cpu};
 use crate::scenario::Ending;
 use crate::thread_errors::StuckThread;
 use crate::{endless_loops, guard, watchdog};
+use anyhow::bail;
 use labrpc::{NotImplemented, decode};
 use labrpc_interpose::{Misuse as ThreadMisuse, Stuck as WhyStuck};
 use labrpc_sim::{Abort, Stream, current_turn};
@@ -39,14 +40,14 @@ thread_local! {
 
 /// Runs the code under test in processes started by the program listening on `socket`. Waits until that program is
 /// ready.
-pub(crate) fn use_cores(socket: &str) -> Result<(), String> {
+pub(crate) fn use_cores(socket: &str) -> anyhow::Result<()> {
     let started = Instant::now();
     while let Err(why) = UnixStream::connect(socket) {
         if started.elapsed() > CONNECT_TIMEOUT {
-            return Err(format!(
+            bail!(
                 "cannot connect to {socket}: {why}. Start the program first: PROGRAM --raftlab cores \
                  {socket}"
-            ));
+            );
         }
         std::thread::sleep(Duration::from_millis(5));
     }

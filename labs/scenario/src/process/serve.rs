@@ -1,6 +1,7 @@
 //! The program that accepts connections and forks a process for each.
 
 use super::{RequestHandler, server_process};
+use anyhow::{Context, anyhow, bail};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::parent_id;
@@ -9,16 +10,16 @@ use std::time::Duration;
 /// Interval between checks that the parent process still exists.
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Serves connections until the parent process exits. Returns an error message on failure.
-pub(crate) fn serve(socket: &str, answer: fn() -> RequestHandler) -> Result<(), String> {
+/// Serves connections until the parent process exits.
+pub(crate) fn serve(socket: &str, answer: fn() -> RequestHandler) -> anyhow::Result<()> {
     let listener = UnixListener::bind(socket)
-        .map_err(|why| format!("cannot listen on {socket}: {why}. Choose a path that does not exist yet"))?;
+        .map_err(|why| anyhow!("cannot listen on {socket}: {why}. Choose a path that does not exist yet"))?;
     let starter = parent_id();
     // This thread only sleeps and polls, so it holds no lock when the other thread forks. The other thread has the same
     // stack size as the threads that execute runs, and has not generated any hash map keys.
     let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
     let serving = std::thread::Builder::new().name(name).spawn(move || accept(&listener, answer));
-    let serving = serving.map_err(|why| format!("cannot start a thread: {why}"))?;
+    let serving = serving.context("cannot start a thread")?;
     while parent_id() == starter && !serving.is_finished() {
         std::thread::sleep(PARENT_CHECK_INTERVAL);
         reap_children();
@@ -28,17 +29,14 @@ pub(crate) fn serve(socket: &str, answer: fn() -> RequestHandler) -> Result<(), 
     if !serving.is_finished() {
         return Ok(());
     }
-    Err(serving.join().unwrap_or_else(|_| "the thread that accepts connections panicked".to_owned()))
+    serving.join().unwrap_or_else(|_| bail!("the thread that accepts connections panicked"))
 }
 
-/// Accepts connections until an error occurs, and returns the error message.
-fn accept(listener: &UnixListener, answer: fn() -> RequestHandler) -> String {
+/// Accepts connections until an error occurs.
+fn accept(listener: &UnixListener, answer: fn() -> RequestHandler) -> anyhow::Result<()> {
     server_process::prepare();
     loop {
-        let stream = match listener.accept() {
-            Ok((stream, _)) => stream,
-            Err(why) => return format!("cannot accept connections: {why}"),
-        };
+        let (stream, _) = listener.accept().context("cannot accept connections")?;
         if let Err(why) = fork_server(stream, answer) {
             // The other side notices that the connection has closed.
             eprintln!("error: cannot start a process for a server: {why}");

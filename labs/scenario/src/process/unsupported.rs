@@ -2,6 +2,7 @@
 
 use super::RequestHandler;
 use crate::scenario::Ending;
+use anyhow::bail;
 
 const UNSUPPORTED_MESSAGE: &str = "running servers in separate processes requires Linux with glibc; omit --cores to run them \
     in one process";
@@ -15,10 +16,10 @@ pub(crate) fn take_ending() -> Option<Ending> {
     None
 }
 
-pub(crate) fn use_cores(_socket: &str) -> Result<(), String> {
-    Err(UNSUPPORTED_MESSAGE.to_owned())
+pub(crate) fn use_cores(_socket: &str) -> anyhow::Result<()> {
+    bail!(UNSUPPORTED_MESSAGE)
 }
 
-pub(crate) fn serve(_socket: &str, _answer: fn() -> RequestHandler) -> Result<(), String> {
-    Err(UNSUPPORTED_MESSAGE.to_owned())
+pub(crate) fn serve(_socket: &str, _answer: fn() -> RequestHandler) -> anyhow::Result<()> {
+    bail!(UNSUPPORTED_MESSAGE)
 }

@@ -18,6 +18,7 @@ use crate::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
 use crate::run::run;
 use crate::scenario::Scenario;
 use crate::{failure_key, judge, thread_plan};
+use anyhow::{Context, bail};
 use labrpc_sim::{FaultLog, Loss, Plan};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,10 +68,10 @@ pub(crate) fn shrink(
     seed: u64,
     budget: u64,
     progress: &mut dyn FnMut(u64, RunSize),
-) -> Result<ShrunkLine, String> {
+) -> anyhow::Result<ShrunkLine> {
     let kind = failure_kind(scenario, seed)?;
     let Some(original) = try_plan(scenario, seed, &Plan::default()) else {
-        return Err(format!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name));
+        bail!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name);
     };
     let broken_in_any_run =
         matches!(kind, CauseKind::Rule | CauseKind::Panic | CauseKind::Misused | CauseKind::Livelock);
@@ -96,9 +97,8 @@ pub(crate) fn shrink(
         ));
     }
     let Search { plan, best, runs, .. } = search;
-    if let Err(sentence) = thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed)) {
-        return Err(format!("the shrunk run is not reproducible: {sentence}"));
-    }
+    thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed))
+        .context("the shrunk run is not reproducible")?;
     let mut faults = best.trouble.faults.clone();
     faults.extend(best.trouble.losses.iter().map(Loss::as_fault));
     faults.sort_by_key(|fault| fault.t_ns);
@@ -118,34 +118,33 @@ pub(crate) fn shrink(
 }
 
 /// Returns the kind of failure if the run can be shrunk.
-fn failure_kind(scenario: &Scenario, seed: u64) -> Result<CauseKind, String> {
+fn failure_kind(scenario: &Scenario, seed: u64) -> anyhow::Result<CauseKind> {
     let name = scenario.name;
     let judged = run_and_judge(scenario, seed, Repeat::Failing, &Traces::None);
     let cause = match (judged.verdict, judged.cause) {
         (RunVerdict::NotReproducible, _) => {
-            return Err(format!(
+            bail!(
                 "cannot shrink {name}: every run with seed {seed} is different. Run `cargo labs replay \
                  {name} {seed}` to find out why"
-            ));
+            );
         }
         (RunVerdict::Fail | RunVerdict::NotJudged, Some(cause)) => cause,
-        _ => return Err(format!("nothing to shrink: {name} passes with seed {seed}")),
+        _ => bail!("nothing to shrink: {name} passes with seed {seed}"),
     };
     match cause.kind {
         CauseKind::NotImplemented => {
-            Err(format!("cannot shrink {name}: a function is not implemented yet: {}", cause.sentence))
+            bail!("cannot shrink {name}: a function is not implemented yet: {}", cause.sentence)
         }
         CauseKind::Kit | CauseKind::Trace => {
-            Err(format!("cannot shrink {name}: the kit itself failed: {}", cause.sentence))
+            bail!("cannot shrink {name}: the kit itself failed: {}", cause.sentence)
         }
-        CauseKind::Stuck => Err(format!(
+        CauseKind::Stuck => bail!(
             "cannot shrink {name}: the code gets stuck, so every attempt would leave another thread blocked. {}",
             cause.sentence
-        )),
-        CauseKind::NotJudged => Err(format!(
-            "cannot shrink {name}: the run with seed {seed} could not be judged: {}",
-            cause.sentence
-        )),
+        ),
+        CauseKind::NotJudged => {
+            bail!("cannot shrink {name}: the run with seed {seed} could not be judged: {}", cause.sentence)
+        }
         kind => Ok(kind),
     }
 }

@@ -3,16 +3,14 @@
 use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{Line, RunVerdict};
 
-type Test = fn() -> Result<(), String>;
-
-pub(crate) const TESTS: &[(&str, Test)] = &[
-    ("an_early_exit_is_a_failure", an_early_exit_is_a_failure),
-    ("printed_text_is_not_a_result", printed_text_is_not_a_result),
-    ("nocapture_shows_printed_text_immediately", nocapture_shows_printed_text_immediately),
-];
+tests! {
+    an_early_exit_is_a_failure,
+    printed_text_is_not_a_result,
+    nocapture_shows_printed_text_immediately,
+}
 
 /// Without protection, the code really terminates the program, as another thread or a signal could.
-fn an_early_exit_is_a_failure() -> Result<(), String> {
+fn an_early_exit_is_a_failure() {
     for (name, status) in [("stuck_exit", "exit status: 0"), ("stuck_abort", "signal: 6")] {
         let traces = temp_dir();
         let environment = [("RAFTLAB_FAKE", "habits"), ("RAFTLAB_UNPROTECTED", "1")];
@@ -22,11 +20,10 @@ fn an_early_exit_is_a_failure() -> Result<(), String> {
         assert!(said.contains(&format!("ended early during {name} with seed 0")), "{said}");
         assert!(said.contains(status), "{said}");
     }
-    Ok(())
 }
 
 /// Neither printed text nor direct writes to standard output are mistaken for results.
-fn printed_text_is_not_a_result() -> Result<(), String> {
+fn printed_text_is_not_a_result() {
     let traces = temp_dir();
     let arguments = ["--raftlab", "run", "--names", "forges", "--seed", "1"];
     let out = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "habits")], traces.path());
@@ -34,10 +31,9 @@ fn printed_text_is_not_a_result() -> Result<(), String> {
     let lines: Vec<Line> = lines.lines().map(|line| serde_json::from_str(line).expect("a result")).collect();
     let [Line::Run(run), Line::End { runs: 1 }] = &lines[..] else { panic!("{lines:?}") };
     assert_eq!((run.seed, run.verdict), (1, RunVerdict::Fail), "{run:?}");
-    Ok(())
 }
 
-fn nocapture_shows_printed_text_immediately() -> Result<(), String> {
+fn nocapture_shows_printed_text_immediately() {
     let traces = temp_dir();
     let line = "habit_prints 1, s2 at 0.0000 s: round 0\n";
     let shown = |arguments: &[&str]| {
@@ -47,5 +43,4 @@ fn nocapture_shows_printed_text_immediately() -> Result<(), String> {
         text(&out.stdout).matches(line).count()
     };
     assert_eq!([shown(&[]), shown(&["--nocapture"]), shown(&["--no-capture"])], [0, 1, 1]);
-    Ok(())
 }

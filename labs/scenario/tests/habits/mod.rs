@@ -13,19 +13,17 @@ use scenario::line::{CauseKind, Line, RunLine, RunVerdict};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-type Test = fn() -> Result<(), String>;
-
-pub(crate) const TESTS: &[(&str, Test)] = &[
-    ("harmless_habits_give_the_same_trace_everywhere", harmless_habits_are_deterministic),
-    ("harmful_habits_fail_the_same_way_everywhere", harmful_habits_fail_deterministically),
-    ("habits_differ_without_protection", habits_differ_without_protection),
-    ("without_protection_hash_maps_are_located", without_protection_hash_maps_are_located),
-    ("the_real_tokio_is_not_reproducible", real_tokio_is_not_reproducible),
+tests! {
+    harmless_habits_are_deterministic,
+    harmful_habits_fail_deterministically,
+    habits_differ_without_protection,
+    without_protection_hash_maps_are_located,
+    real_tokio_is_not_reproducible,
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    ("habits_page_is_up_to_date", page::is_up_to_date),
-    ("runs_that_wait_for_the_outside_are_not_judged", external_waits_are_not_judged),
-    ("stuck_runs_do_not_affect_others", stuck_runs_do_not_affect_others),
-];
+    page::is_up_to_date,
+    external_waits_are_not_judged,
+    stuck_runs_do_not_affect_others,
+}
 
 /// Number of seeds for the comparisons. `RAFTLAB_MATRIX` overrides it.
 const SEEDS: u64 = 5;
@@ -87,7 +85,7 @@ fn run_as_tests(arguments: &[&str], seeds: (&str, &str), pass: bool, traces: &Pa
     lines.lines().map(parse).collect()
 }
 
-fn harmless_habits_are_deterministic() -> Result<(), String> {
+fn harmless_habits_are_deterministic() {
     let traces = temp_dir();
     let count = seeds().to_string();
     let names = names(harmless::habits());
@@ -117,12 +115,11 @@ fn harmless_habits_are_deterministic() -> Result<(), String> {
             reference.iter().filter(|((of, _), _)| of == name).map(|run| run.1).collect();
         assert!(of.windows(2).all(|pair| pair[0] != pair[1]), "{name}");
     }
-    Ok(())
 }
 
 /// An abandoned run records the same events regardless of process, order and thread. Each seed gets its own process,
 /// because stuck runs never free their memory.
-fn harmful_habits_fail_deterministically() -> Result<(), String> {
+fn harmful_habits_fail_deterministically() {
     let count = if std::env::var_os("RAFTLAB_MATRIX").is_some() { seeds() } else { 1 };
     let names = names(harmful::habits());
     let backwards: Vec<&str> = names.iter().rev().copied().collect();
@@ -143,11 +140,10 @@ fn harmful_habits_fail_deterministically() -> Result<(), String> {
         let alone = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect();
         assert_eq!(reference, alone, "a process for each test, seed {seed}");
     }
-    Ok(())
 }
 
 /// With the real tokio, a run depends on earlier runs in the same process.
-fn real_tokio_is_not_reproducible() -> Result<(), String> {
+fn real_tokio_is_not_reproducible() {
     let traces = temp_dir();
     let of = |arguments: &[&str]| {
         let runs =
@@ -155,22 +151,20 @@ fn real_tokio_is_not_reproducible() -> Result<(), String> {
         runs[&("real_tokio".to_owned(), 3)].clone()
     };
     assert_ne!(of(&["--seed", "3"]), of(&["--seeds", "4"]));
-    Ok(())
 }
 
 /// Without protection, the same habits produce a different trace in every process.
-fn habits_differ_without_protection() -> Result<(), String> {
+fn habits_differ_without_protection() {
     let traces = temp_dir();
     for name in ["habit_hash_map", "habit_hash_set", "habit_rand", "habit_instant", "habit_system_time"] {
         let arguments = ["--names", name, "--seed", "1"];
         let once = || hashes(run_machine_mode(&arguments, &[("RAFTLAB_UNPROTECTED", "1")], traces.path()));
         assert_ne!(once(), once(), "{name}");
     }
-    Ok(())
 }
 
 /// On macOS and Windows, the report names each line with a `HashMap` or `HashSet`, and the replacement.
-fn without_protection_hash_maps_are_located() -> Result<(), String> {
+fn without_protection_hash_maps_are_located() {
     let root = temp_dir();
     let source =
         "// A HashMap\nuse std::collections::HashMap;\nstruct MyHashMap;\ntype Votes = HashSet<u8>;\n";
@@ -187,22 +181,20 @@ fn without_protection_hash_maps_are_located() -> Result<(), String> {
     let expected =
         ["labs/core.rs:2: replace HashMap with BTreeMap", "labs/core.rs:4: replace HashSet with BTreeSet"];
     assert_eq!(advice, expected, "{report}");
-    Ok(())
 }
 
 /// Stuck runs do not affect other runs executing in parallel.
-fn stuck_runs_do_not_affect_others() -> Result<(), String> {
+fn stuck_runs_do_not_affect_others() {
     let traces = temp_dir();
     let calm = hashes(run_machine_mode(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
     let names = "stuck_loop,stuck_lock,stuck_stack,stuck_memory,habit_rand";
     let beside = run_machine_mode(&["--names", names, "--seeds", "1", "--jobs", "5"], &[], traces.path());
     let beside: Hashes = hashes(beside).into_iter().filter(|((name, _), _)| name == "habit_rand").collect();
     assert!(!beside.is_empty() && beside.iter().all(|(run, hash)| calm.get(run) == Some(hash)), "{beside:?}");
-    Ok(())
 }
 
 /// A run that merely hit a real-time limit is retried on its own. If it hits the limit again, it is not judged.
-fn external_waits_are_not_judged() -> Result<(), String> {
+fn external_waits_are_not_judged() {
     let traces = temp_dir();
     let run = |name| {
         let arguments = ["--names", name, "--seed", "1"];
@@ -218,5 +210,4 @@ fn external_waits_are_not_judged() -> Result<(), String> {
     );
     let once = run("outside_once");
     assert_eq!(once.verdict, RunVerdict::Pass, "{:?}", once.report);
-    Ok(())
 }

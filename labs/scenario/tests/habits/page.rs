@@ -74,19 +74,17 @@ fn strip_line_number(report: &str) -> String {
     format!("{before}{FILE}…{}", after.trim_start_matches(|char: char| char.is_ascii_digit()))
 }
 
-pub(super) fn is_up_to_date() -> Result<(), String> {
+pub(super) fn is_up_to_date() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/habits/output.txt");
     let page = page();
     if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
-        return std::fs::write(&file, page).map_err(|why| why.to_string());
+        return std::fs::write(&file, page).expect("the golden file is writable");
     }
-    let stands = std::fs::read_to_string(&file).map_err(|why| why.to_string())?;
+    let stands = std::fs::read_to_string(&file).expect("the file exists");
     let differ = stands.lines().zip(page.lines()).find(|(one, other)| one != other);
-    match differ {
-        None if stands == page => Ok(()),
-        differ => Err(format!(
-            "tests/habits/output.txt differs from the output: {differ:?}. Review the difference, and accept it with \
+    assert!(
+        stands == page,
+        "tests/habits/output.txt differs from the output: {differ:?}. Review the difference, and accept it with \
              RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario habits"
-        )),
-    }
+    );
 }

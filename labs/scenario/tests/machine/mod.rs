@@ -4,22 +4,19 @@ use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{CauseKind, Line, Listed, RunVerdict};
 use std::path::Path;
 
-pub(crate) const TESTS: &[(&str, crate::Test)] = &[
-    ("machine::lists_the_scenarios", lists_the_scenarios),
-    (
-        "machine::results_do_not_depend_on_the_number_of_threads",
-        results_do_not_depend_on_the_number_of_threads,
-    ),
-    ("machine::seed_ranges", seed_ranges),
-    ("machine::verdicts_and_causes", verdicts_and_causes),
-    ("machine::seeds_after_the_first_failure_are_skipped", seeds_after_the_first_failure_are_skipped),
-    ("machine::one_of_ten_seeds_must_exercise_a_rule", one_of_ten_seeds_must_exercise_a_rule),
-    ("machine::only_the_first_seed_runs_twice", only_the_first_seed_runs_twice),
-    ("machine::passing_runs_write_traces_on_request", passing_runs_write_traces_on_request),
-    ("machine::the_judge_detects_a_planted_violation", the_judge_detects_a_planted_violation),
-    ("machine::scenarios_may_print", scenarios_may_print),
-    ("machine::invalid_arguments_are_reported", invalid_arguments_are_reported),
-];
+tests! {
+    lists_the_scenarios,
+    results_do_not_depend_on_the_number_of_threads,
+    seed_ranges,
+    verdicts_and_causes,
+    seeds_after_the_first_failure_are_skipped,
+    one_of_ten_seeds_must_exercise_a_rule,
+    only_the_first_seed_runs_twice,
+    passing_runs_write_traces_on_request,
+    the_judge_detects_a_planted_violation,
+    scenarios_may_print,
+    invalid_arguments_are_reported,
+}
 
 fn lines(arguments: &[&str], traces: &Path) -> Vec<Line> {
     let out = run_fake_suite(&[&["--raftlab"], arguments].concat(), &[], traces);
@@ -30,17 +27,16 @@ fn lines(arguments: &[&str], traces: &Path) -> Vec<Line> {
         .collect()
 }
 
-fn lists_the_scenarios() -> Result<(), String> {
+fn lists_the_scenarios() {
     let traces = temp_dir();
     let out = run_fake_suite(&["--raftlab", "list"], &[], traces.path());
     let listed: Result<Vec<Listed>, _> = text(&out.stdout).lines().map(serde_json::from_str).collect();
-    let listed = listed.map_err(|why| why.to_string())?;
+    let listed = listed.expect("every line is a scenario");
     let expected: Vec<Listed> = crate::fake::scenarios().iter().map(Listed::from).collect();
     assert_eq!(listed, expected);
-    Ok(())
 }
 
-fn results_do_not_depend_on_the_number_of_threads() -> Result<(), String> {
+fn results_do_not_depend_on_the_number_of_threads() {
     let traces = temp_dir();
     let names = "lab2a_05_panics,lab2a_01_first_leader,lab2a_02_two_leaders,lab2a_09_script";
     let run = |jobs| lines(&["run", "--names", names, "--seeds", "20", "--jobs", jobs], traces.path());
@@ -52,11 +48,10 @@ fn results_do_not_depend_on_the_number_of_threads() -> Result<(), String> {
         _ => None,
     };
     assert_ne!(hash(&one[0]), hash(&one[1]), "different seeds give different runs");
-    Ok(())
 }
 
 /// Running only the second half of the seeds gives the same results for those seeds as a full run.
-fn seed_ranges() -> Result<(), String> {
+fn seed_ranges() {
     let traces = temp_dir();
     let run = |options: &[&str]| {
         let names = ["run", "--names", "lab2a_01_first_leader,lab2a_09_script"];
@@ -78,11 +73,10 @@ fn seed_ranges() -> Result<(), String> {
     };
     assert_eq!(named(&bare), named(&part));
     assert!(part.iter().all(|run| run.2.is_some()) && bare.iter().all(|run| run.2.is_none()));
-    Ok(())
 }
 
 /// Programs can read verdicts and causes without parsing the report.
-fn verdicts_and_causes() -> Result<(), String> {
+fn verdicts_and_causes() {
     use CauseKind::{Deadlock, Expectation, Kit, Missed, NotImplemented, Panic, Rule, TimeUp};
     use RunVerdict::{Fail, NotReproducible, Pass};
     let traces = temp_dir();
@@ -105,10 +99,9 @@ fn verdicts_and_causes() -> Result<(), String> {
         assert_eq!(line.report.is_some(), verdict != Pass, "{name}");
         assert!(line.cause.as_ref().is_none_or(|cause| !cause.sentence.is_empty()), "{name}");
     }
-    Ok(())
 }
 
-fn one_of_ten_seeds_must_exercise_a_rule() -> Result<(), String> {
+fn one_of_ten_seeds_must_exercise_a_rule() {
     let traces = temp_dir();
     let failed_seeds = |option, seeds| {
         let lines = lines(&["run", "--names", "lab2d_01_rarely_exercised", option, seeds], traces.path());
@@ -122,11 +115,10 @@ fn one_of_ten_seeds_must_exercise_a_rule() -> Result<(), String> {
     // A seed has the same verdict when it runs alone, and after the last seed comes the first.
     assert_eq!(failed_seeds("--seed", "3"), []);
     assert_eq!(failed_seeds("--seed", "18446744073709551615"), []);
-    Ok(())
 }
 
 /// The result does not depend on the number of threads, and no trace is written.
-fn seeds_after_the_first_failure_are_skipped() -> Result<(), String> {
+fn seeds_after_the_first_failure_are_skipped() {
     let traces = temp_dir();
     let names = "lab2a_02_two_leaders,lab2a_01_first_leader";
     let run = |jobs| {
@@ -147,11 +139,10 @@ fn seeds_after_the_first_failure_are_skipped() -> Result<(), String> {
     );
     assert_eq!(one.last(), Some(&Line::End { runs: 13 }));
     assert_eq!(std::fs::read_dir(traces.path()).map(Iterator::count).unwrap_or(0), 0);
-    Ok(())
 }
 
 /// Repeating every run would double the time.
-fn only_the_first_seed_runs_twice() -> Result<(), String> {
+fn only_the_first_seed_runs_twice() {
     let traces = temp_dir();
     let lines = lines(&["run", "--names", "lab2b_03_passes_unsteadily", "--seeds", "4"], traces.path());
     let verdicts = lines.iter().filter_map(|line| match line {
@@ -160,10 +151,9 @@ fn only_the_first_seed_runs_twice() -> Result<(), String> {
     });
     use RunVerdict::{NotReproducible, Pass};
     assert_eq!(verdicts.collect::<Vec<_>>(), [NotReproducible, Pass, Pass, Pass]);
-    Ok(())
 }
 
-fn passing_runs_write_traces_on_request() -> Result<(), String> {
+fn passing_runs_write_traces_on_request() {
     let (traces, wanted) = (temp_dir(), temp_dir());
     let path = wanted.path().display().to_string();
     let name = "lab2a_01_first_leader";
@@ -173,25 +163,23 @@ fn passing_runs_write_traces_on_request() -> Result<(), String> {
     let file = wanted.path().join("one.jsonl");
     let path = file.display().to_string();
     lines(&["run", "--names", name, "--seed", "7", "--trace-file", &path], traces.path());
-    let header = std::fs::read_to_string(file).map_err(|why| why.to_string())?;
+    let header = std::fs::read_to_string(file).expect("the file exists");
     assert!(header.contains("\"seed\":7"), "{header}");
-    Ok(())
 }
 
-fn the_judge_detects_a_planted_violation() -> Result<(), String> {
+fn the_judge_detects_a_planted_violation() {
     let traces = temp_dir();
     let planted = match &lines(&["plant"], traces.path())[..] {
         [Line::Planted(planted)] => planted.clone(),
-        other => return Err(format!("{other:?}")),
+        other => panic!("{other:?}"),
     };
     let said = "s2 was also made coordinator of term 1, right after s1 was elected";
     assert_eq!((planted.rule.as_str(), planted.planted.as_str()), ("E6", said));
     assert!(planted.report.contains("E6") && !planted.report.contains("replay"), "{}", planted.report);
-    Ok(())
 }
 
 /// Text that scenarios print is redirected to standard error.
-fn scenarios_may_print() -> Result<(), String> {
+fn scenarios_may_print() {
     let traces = temp_dir();
     let out = run_fake_suite(
         &["--raftlab", "run", "--names", "lab2b_02_prints", "--jobs", "3"],
@@ -201,11 +189,10 @@ fn scenarios_may_print() -> Result<(), String> {
     let (out, theirs) = (text(&out.stdout), text(&out.stderr));
     assert!(theirs.contains("seed 9\n") && theirs.contains("half a line, "), "{theirs}");
     let ours: Result<Vec<Line>, _> = out.lines().map(serde_json::from_str).collect();
-    assert_eq!(ours.map_err(|why| why.to_string())?.len(), 11, "{out}");
-    Ok(())
+    assert_eq!(ours.expect("every line is a result").len(), 11, "{out}");
 }
 
-fn invalid_arguments_are_reported() -> Result<(), String> {
+fn invalid_arguments_are_reported() {
     let traces = temp_dir();
     let cases: [(&[&str], &str); 7] = [
         (
@@ -234,5 +221,4 @@ fn invalid_arguments_are_reported() -> Result<(), String> {
         let out = run_fake_suite(arguments, &[], traces.path());
         assert_eq!((out.status.code(), text(&out.stderr)), (Some(2), sentence.to_owned()));
     }
-    Ok(())
 }

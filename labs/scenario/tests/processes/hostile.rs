@@ -57,7 +57,7 @@ fn send(stream: &mut UnixStream, mut bytes: &[u8], random: &mut Stream) -> bool 
     true
 }
 
-pub(super) fn frames_can_arrive_in_pieces() -> Result<(), String> {
+pub(super) fn frames_can_arrive_in_pieces() {
     let folder = temp_dir();
     let socket = folder.path().join("pieces");
     listen(&socket, |stream, question, random| {
@@ -71,10 +71,9 @@ pub(super) fn frames_can_arrive_in_pieces() -> Result<(), String> {
         // Each run prints different text, which does not count as a difference.
         assert_eq!(run.verdict, RunVerdict::Pass, "{run:?}");
     }
-    Ok(())
 }
 
-pub(super) fn invalid_responses_are_reported() -> Result<(), String> {
+pub(super) fn invalid_responses_are_reported() {
     let folder = temp_dir();
     let socket = folder.path().join("nonsense");
     listen(&socket, |stream, question, random| {
@@ -100,5 +99,4 @@ pub(super) fn invalid_responses_are_reported() -> Result<(), String> {
         let stub = Some(CauseKind::NotImplemented);
         assert!(run.verdict == RunVerdict::Fail && (by_chance.contains(&kind) || kind == stub), "{run:?}");
     }
-    Ok(())
 }

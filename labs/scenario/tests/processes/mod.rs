@@ -4,17 +4,17 @@
 mod hostile;
 pub(crate) mod suite;
 
-use crate::{Test, command, temp_dir, text};
+use crate::{command, temp_dir, text};
 use scenario::line::{Line, RunLine, RunVerdict};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-pub(crate) const TESTS: &[(&str, Test)] = &[
-    ("processes::separate_processes_give_the_same_reports", separate_processes_give_the_same_reports),
-    ("processes::separate_processes_share_no_statics", separate_processes_share_no_statics),
-    ("processes::frames_can_arrive_in_pieces", hostile::frames_can_arrive_in_pieces),
-    ("processes::invalid_responses_are_reported", hostile::invalid_responses_are_reported),
-];
+tests! {
+    separate_processes_give_the_same_reports,
+    separate_processes_share_no_statics,
+    hostile::frames_can_arrive_in_pieces,
+    hostile::invalid_responses_are_reported,
+}
 
 /// The program that starts the processes.
 struct Cores(Child);
@@ -51,7 +51,7 @@ fn runs(names: &str, seeds: &str, socket: Option<&Path>, traces: &Path) -> Vec<R
     runs
 }
 
-fn separate_processes_give_the_same_reports() -> Result<(), String> {
+fn separate_processes_give_the_same_reports() {
     let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
@@ -81,12 +81,11 @@ fn separate_processes_give_the_same_reports() -> Result<(), String> {
         }
     }
     assert_eq!(here.len(), there.len());
-    Ok(())
 }
 
 /// In a single process, a static counter is shared by all servers and their later incarnations. Hash order depends only
 /// on the seed.
-fn separate_processes_share_no_statics() -> Result<(), String> {
+fn separate_processes_share_no_statics() {
     let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
@@ -102,5 +101,4 @@ fn separate_processes_share_no_statics() -> Result<(), String> {
     };
     let first = hashes("4");
     assert_eq!(first, hashes("4"));
-    Ok(())
 }

@@ -2,23 +2,20 @@
 
 use crate::{run_fake_suite, temp_dir, text};
 
-pub(crate) const TESTS: &[(&str, crate::Test)] = &[
-    ("reports::a_violation", a_violation),
-    ("reports::a_stub_is_one_line", a_stub_is_one_line),
-    ("reports::a_panic_shows_the_last_events_of_its_server", a_panic_shows_the_last_events_of_its_server),
-    ("reports::an_expectation_shows_its_witness", an_expectation_shows_its_witness),
-    ("reports::panics_of_the_kit_are_reported_as_its_bugs", panics_of_the_kit_are_reported_as_its_bugs),
-    ("reports::irreproducible_runs_show_the_difference", irreproducible_runs_show_the_difference),
-    ("reports::passing_but_irreproducible_runs_fail", passing_but_irreproducible_runs_fail),
-    (
-        "reports::unmet_expectations_show_elections_not_heartbeats",
-        unmet_expectations_show_elections_not_heartbeats,
-    ),
-    ("reports::invalid_actions_are_not_reported_as_panics", invalid_actions_are_not_reported_as_panics),
-    ("reports::rules_that_are_not_exercised_fail", rules_that_are_not_exercised_fail),
-    ("reports::every_report_fits_a_screen", every_report_fits_a_screen),
-    ("reports::every_rule_has_a_complete_report", every_rule_has_a_complete_report),
-];
+tests! {
+    a_violation,
+    a_stub_is_one_line,
+    a_panic_shows_the_last_events_of_its_server,
+    an_expectation_shows_its_witness,
+    panics_of_the_kit_are_reported_as_its_bugs,
+    irreproducible_runs_show_the_difference,
+    passing_but_irreproducible_runs_fail,
+    unmet_expectations_show_elections_not_heartbeats,
+    invalid_actions_are_not_reported_as_panics,
+    rules_that_are_not_exercised_fail,
+    every_report_fits_a_screen,
+    every_rule_has_a_complete_report,
+}
 
 /// Returns the report of this scenario and seed, with the path of the trace directory replaced by `TRACES`.
 fn report(scenario: &str, seed: u64) -> String {
@@ -38,7 +35,7 @@ fn join_lines(report: &str) -> String {
     report.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn a_violation() -> Result<(), String> {
+fn a_violation() {
     let expected = "\
 lab2a_02_two_leaders, seed 3, failed
 
@@ -63,41 +60,36 @@ lab2a_02_two_leaders, seed 3, failed
     let places =
         parts.map(|part| report.find(part).unwrap_or_else(|| panic!("{part:?} is missing in {report}")));
     assert!(places.is_sorted(), "the sections are in the wrong order: {report}");
-    Ok(())
 }
 
-fn a_stub_is_one_line() -> Result<(), String> {
+fn a_stub_is_one_line() {
     let line = "not implemented: lab2a: become_leader: you lead: send heartbeats at once (§5.2) \
                 (raft/src/core/election.rs:72)";
     assert_eq!(report("lab2a_04_stub", 0), line);
-    Ok(())
 }
 
-fn a_panic_shows_the_last_events_of_its_server() -> Result<(), String> {
+fn a_panic_shows_the_last_events_of_its_server() {
     let report = report("lab2a_05_panics", 0);
     let said = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 location \
                 raft/src/core/election.rs:88 ";
     assert!(join_lines(&report).contains(said) && report.contains("votes for s1"), "{report}");
-    Ok(())
 }
 
-fn an_expectation_shows_its_witness() -> Result<(), String> {
+fn an_expectation_shows_its_witness() {
     let report = report("lab2a_03_stays_leader", 0);
     let said = "happened s1 led term 1 for 0.2 s only should The first leader should lead for 2 s more, since \
                 nothing failed (§5.2).";
     assert!(join_lines(&report).contains(said) && !report.contains("\n  rule  "), "{report}");
     assert!(report.contains("^ s1 learns of term 2 here"), "{report}");
-    Ok(())
 }
 
-fn panics_of_the_kit_are_reported_as_its_bugs() -> Result<(), String> {
+fn panics_of_the_kit_are_reported_as_its_bugs() {
     let report = report("lab2a_06_kit", 2);
     let said = "The test kit itself panicked: the network lost a task (labs/scenario/";
     assert!(join_lines(&report).contains(said) && report.contains("not in your code"), "{report}");
-    Ok(())
 }
 
-fn irreproducible_runs_show_the_difference() -> Result<(), String> {
+fn irreproducible_runs_show_the_difference() {
     let report = report("lab2a_07_unsteady", 0);
     let flat = join_lines(&report);
     assert!(flat.starts_with("lab2a_07_unsteady, seed 0, failed and is not reproducible here"), "{report}");
@@ -107,10 +99,9 @@ fn irreproducible_runs_show_the_difference() -> Result<(), String> {
     );
     // The report lists possible causes if the platform is fully protected, and names the missing protection otherwise.
     assert!(flat.contains("a static") || flat.contains("HashMap"), "{report}");
-    Ok(())
 }
 
-fn passing_but_irreproducible_runs_fail() -> Result<(), String> {
+fn passing_but_irreproducible_runs_fail() {
     let report = report("lab2b_03_passes_unsteadily", 7);
     assert!(report.starts_with("lab2b_03_passes_unsteadily, seed 7, is not reproducible here\n"), "{report}");
     for part in
@@ -118,10 +109,9 @@ fn passing_but_irreproducible_runs_fail() -> Result<(), String> {
     {
         assert!(join_lines(&report).contains(part), "{part:?} is missing in {report}");
     }
-    Ok(())
 }
 
-fn unmet_expectations_show_elections_not_heartbeats() -> Result<(), String> {
+fn unmet_expectations_show_elections_not_heartbeats() {
     let report = report("lab2b_04_nobody_leads", 0);
     let rows = |what: &str| report.lines().filter(|line| line.contains(what)).count();
     assert_eq!((rows("election timeout"), rows("requests pre-votes")), (5, 5), "the last ten: {report}");
@@ -129,10 +119,9 @@ fn unmet_expectations_show_elections_not_heartbeats() -> Result<(), String> {
     assert!(report.contains("^ follows in term 1, under s1"), "{report}");
     let end = "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";
     assert!(report.contains(end), "{report}");
-    Ok(())
 }
 
-fn invalid_actions_are_not_reported_as_panics() -> Result<(), String> {
+fn invalid_actions_are_not_reported_as_panics() {
     let report = report("lab2b_05_absurd", 0);
     let said = "invalid Your Raft core requested an invalid action: it answered a call twice (s2 at 0.420 \
         s). ";
@@ -141,20 +130,18 @@ fn invalid_actions_are_not_reported_as_panics() -> Result<(), String> {
         !report.contains("panicked") && !report.contains("driver.rs"),
         "the report must not show a location in the kit: {report}"
     );
-    Ok(())
 }
 
-fn rules_that_are_not_exercised_fail() -> Result<(), String> {
+fn rules_that_are_not_exercised_fail() {
     let report = report("lab2a_08_vacuous", 0);
     let flat = join_lines(&report);
     assert!(
         flat.contains("This scenario must exercise E10, but nothing in the run triggered it."),
         "{report}"
     );
-    Ok(())
 }
 
-fn every_report_fits_a_screen() -> Result<(), String> {
+fn every_report_fits_a_screen() {
     for scenario in crate::fake::scenarios() {
         let report = report(scenario.name, 9);
         // The line that reports a stub has no length limit.
@@ -162,7 +149,6 @@ fn every_report_fits_a_screen() -> Result<(), String> {
             assert_fits_a_screen(&report);
         }
     }
-    Ok(())
 }
 
 /// At most 40 lines of 80 columns. Lines with a path may be longer.
@@ -179,7 +165,7 @@ const GOLDEN_RULES: [&str; 6] = ["S1", "C1", "E6", "D1", "L4", "K3"];
 /// The report for every rule's example fits on a screen, names the rule, describes the correct behaviour, and marks the
 /// events that prove the violation. To accept a change to the golden reports, read them as a student would and run
 /// `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario every_rule`.
-fn every_rule_has_a_complete_report() -> Result<(), String> {
+fn every_rule_has_a_complete_report() {
     let traces = temp_dir();
     let count = tracecheck::rules().len().to_string();
     let run = ["--raftlab", "run", "--names", "lab3a_01_every_rule", "--seeds", &count];
@@ -204,10 +190,9 @@ fn every_rule_has_a_complete_report() -> Result<(), String> {
     }
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/reports/rules.txt");
     if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
-        return std::fs::write(&file, page).map_err(|why| why.to_string());
+        return std::fs::write(&file, page).expect("the golden file is writable");
     }
-    let kept = std::fs::read_to_string(&file).map_err(|why| why.to_string())?;
+    let kept = std::fs::read_to_string(&file).expect("the file exists");
     let differ = kept.lines().zip(page.lines()).find(|(one, other)| one != other);
     assert!(kept == page, "labs/scenario/tests/reports/rules.txt differs from the output: {differ:?}");
-    Ok(())
 }

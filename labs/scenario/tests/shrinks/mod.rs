@@ -5,17 +5,17 @@ use scenario::line::{Line, RunLine, RunVerdict, ShrunkLine};
 use scenario::{Plan, ddmin};
 use std::collections::BTreeSet;
 
-pub(crate) const TESTS: &[(&str, crate::Test)] = &[
-    ("shrinks::ddmin_finds_minimal_subsets", ddmin_finds_minimal_subsets),
-    ("shrinks::shrinking_removes_irrelevant_parts", shrinking_removes_irrelevant_parts),
-    ("shrinks::shrunk_runs_are_reproducible", shrunk_runs_are_reproducible),
-    ("shrinks::shrinking_does_not_change_the_cause", shrinking_does_not_change_the_cause),
-    ("shrinks::runs_that_cannot_be_shrunk", runs_that_cannot_be_shrunk),
-    ("shrinks::keys_do_not_depend_on_the_seed", keys_do_not_depend_on_the_seed),
-    ("shrinks::shrinking_respects_the_budget", shrinking_respects_the_budget),
-];
+tests! {
+    ddmin_finds_minimal_subsets,
+    shrinking_removes_irrelevant_parts,
+    shrunk_runs_are_reproducible,
+    shrinking_does_not_change_the_cause,
+    runs_that_cannot_be_shrunk,
+    keys_do_not_depend_on_the_seed,
+    shrinking_respects_the_budget,
+}
 
-fn ddmin_finds_minimal_subsets() -> Result<(), String> {
+fn ddmin_finds_minimal_subsets() {
     let all: Vec<u32> = (0..100).collect();
     let cases: [&[u32]; 6] = [&[], &[0], &[99], &[3, 4], &[0, 50, 99], &[1, 2, 3, 60, 61, 80]];
     for needed in cases {
@@ -34,7 +34,6 @@ fn ddmin_finds_minimal_subsets() -> Result<(), String> {
     assert_eq!(ddmin(&all[..7], |kept| kept.len() == 7), &all[..7]);
     assert_eq!(ddmin(&[7], |kept| !kept.is_empty()), [7]);
     assert!(ddmin::<u32>(&[], |_| false).is_empty());
-    Ok(())
 }
 
 fn last_line(arguments: &[&str]) -> Line {
@@ -75,7 +74,7 @@ fn run_with_plan(name: &str, seed: &str, plan: &Plan) -> RunLine {
     }
 }
 
-fn shrinking_removes_irrelevant_parts() -> Result<(), String> {
+fn shrinking_removes_irrelevant_parts() {
     let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
     let numbers: Vec<u64> = shrunk.faults.iter().map(|fault| fault.number).collect();
     assert_eq!((numbers, shrunk.key.as_str()), (vec![7, 14], "E1"));
@@ -87,10 +86,9 @@ fn shrinking_removes_irrelevant_parts() -> Result<(), String> {
     assert_eq!((before.faults, after.faults, before.clients, after.clients), (14, 2, 4, 1));
     assert!(after.events * 5 < before.events && after.virtual_ns < before.virtual_ns, "{shrunk:?}");
     assert!(!shrunk.exhausted && shrunk.note.is_none());
-    Ok(())
 }
 
-fn shrunk_runs_are_reproducible() -> Result<(), String> {
+fn shrunk_runs_are_reproducible() {
     let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
     assert_eq!(shrunk, self::shrunk("lab2c_01_troubled", "3", &[]), "the search depends only on the seed");
     let run = run_with_plan("lab2c_01_troubled", "3", &shrunk.plan);
@@ -120,10 +118,9 @@ fn shrunk_runs_are_reproducible() -> Result<(), String> {
     let said = text(&out.stderr);
     let sentence = "error: invalid plan for --plan: unknown field `skip`";
     assert!(out.status.code() == Some(2) && said.starts_with(sentence), "{said}");
-    Ok(())
 }
 
-fn shrinking_does_not_change_the_cause() -> Result<(), String> {
+fn shrinking_does_not_change_the_cause() {
     // With no faults, every seed fails in the same way, but not for the same reason as this run.
     let shrunk = shrunk("lab2c_02_expects_trouble", "3", &[]);
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (6, 1));
@@ -132,10 +129,9 @@ fn shrinking_does_not_change_the_cause() -> Result<(), String> {
     assert_eq!((alone.before, &alone.plan), (alone.after, &Plan::default()));
     let note = alone.note.unwrap_or_default();
     assert!(note.contains("none of the 20 seeds after 3 passes"), "{note}");
-    Ok(())
 }
 
-fn runs_that_cannot_be_shrunk() -> Result<(), String> {
+fn runs_that_cannot_be_shrunk() {
     for (name, seed, sentence) in [
         ("lab2c_01_troubled", "2", "nothing to shrink: lab2c_01_troubled passes with seed 2"),
         ("lab2a_07_unsteady", "1", "cannot shrink lab2a_07_unsteady: every run with seed 1 is different"),
@@ -150,23 +146,20 @@ fn runs_that_cannot_be_shrunk() -> Result<(), String> {
         let said = shrink_error(name, seed);
         assert!(said.starts_with(sentence), "{said}");
     }
-    Ok(())
 }
 
-fn keys_do_not_depend_on_the_seed() -> Result<(), String> {
+fn keys_do_not_depend_on_the_seed() {
     let key = |name: &str, seed: &str| run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default();
     assert_eq!(key("lab2a_05_panics", "0"), "panic at raft/src/core/election.rs:88");
     assert_eq!(key("lab2a_08_vacuous", "3"), "E10 not exercised");
     assert_eq!(key("lab2a_03_stays_leader", "1"), key("lab2a_03_stays_leader", "2"));
     assert_eq!(key("lab2a_03_stays_leader", "1"), "s# led term # for #.# s only");
     assert_eq!(key("lab2a_01_first_leader", "1"), "", "a passing run has no key");
-    Ok(())
 }
 
-fn shrinking_respects_the_budget() -> Result<(), String> {
+fn shrinking_respects_the_budget() {
     let whole = shrunk("lab2c_01_troubled", "3", &[]);
     let few = shrunk("lab2c_01_troubled", "3", &["--budget", "12"]);
     assert!(few.exhausted && few.runs < whole.runs, "{} of {}", few.runs, whole.runs);
     assert!(few.after.events >= whole.after.events && few.key == whole.key);
-    Ok(())
 }

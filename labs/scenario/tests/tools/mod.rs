@@ -5,18 +5,18 @@ use scenario::line::{ExploredLine, Line, RunVerdict};
 use scenario::{Ending, Expectation, Exploration, ExplorationOutcome, ExplorationProgress, Run, Tools};
 use std::path::Path;
 
-pub(crate) const TESTS: &[(&str, crate::Test)] = &[
-    ("tools::outdated_counterexamples_do_not_fail", outdated_counterexamples_do_not_fail),
-    ("tools::counterexamples_have_separate_files", counterexamples_have_separate_files),
-    ("tools::empty_explorations_do_not_pass", empty_explorations_do_not_pass),
-    ("tools::explorations_detect_endless_loops", explorations_detect_endless_loops),
-];
+tests! {
+    outdated_counterexamples_do_not_fail,
+    counterexamples_have_separate_files,
+    empty_explorations_do_not_pass,
+    explorations_detect_endless_loops,
+}
 
 /// Tools that report a failure for almost every input.
 pub(crate) const FAKE_TOOLS: Tools = Tools {
     play: |script| Ok(unmet(script.lines().last().unwrap_or_default())),
     presets: Vec::new,
-    to_script: |_, _| Err("not supported here".to_owned()),
+    to_script: |_, _| anyhow::bail!("not supported here"),
     explore: |bounds, _, progress| {
         match bounds {
             "endless" => loop {
@@ -84,7 +84,7 @@ fn last_line(arguments: &[&str], there: &Path) -> Line {
 }
 
 /// After a fix, the code no longer follows the counterexample's history. That must not be reported as a new bug.
-fn outdated_counterexamples_do_not_fail() -> Result<(), String> {
+fn outdated_counterexamples_do_not_fail() {
     let there = temp_dir();
     let played = |script: &str| {
         let file = there.path().join("a.script");
@@ -102,14 +102,13 @@ fn outdated_counterexamples_do_not_fail() -> Result<(), String> {
                 "{sentence}"
             );
         }
-        other => return Err(format!("{other:?}")),
+        other => panic!("{other:?}"),
     }
     // A violated property is still reported, and so is an impossible step in a handwritten script.
     for script in [format!("{found}Figure 3"), "the script".to_owned()] {
         let line = played(&script);
         assert!(matches!(&line, Line::Run(run) if run.verdict == RunVerdict::Fail), "{line:?}");
     }
-    Ok(())
 }
 
 fn explored(bounds: &str, there: &Path) -> ExploredLine {
@@ -119,7 +118,7 @@ fn explored(bounds: &str, there: &Path) -> ExploredLine {
     }
 }
 
-fn counterexamples_have_separate_files() -> Result<(), String> {
+fn counterexamples_have_separate_files() {
     let there = temp_dir();
     let files = ["log", "log timeouts=3", "servers=2 timeouts=3"].map(|bounds| {
         let script = explored(bounds, there.path()).script.expect("a counterexample");
@@ -127,23 +126,20 @@ fn counterexamples_have_separate_files() -> Result<(), String> {
     });
     assert_eq!(files, ["log.script", "log-servers2-timeouts3.script", "own-servers2-timeouts3.script"]);
     assert!(files.iter().all(|file| there.path().join(file).is_file()));
-    Ok(())
 }
 
-fn empty_explorations_do_not_pass() -> Result<(), String> {
+fn empty_explorations_do_not_pass() {
     let line = explored("nothing", temp_dir().path());
     assert!(!line.covered);
-    let why = line.unfinished.ok_or("an empty exploration must not pass")?;
+    let why = line.unfinished.expect("an empty exploration must not pass");
     assert!(why.starts_with("nothing can happen within these bounds"), "{why}");
-    Ok(())
 }
 
-fn explorations_detect_endless_loops() -> Result<(), String> {
+fn explorations_detect_endless_loops() {
     let line = explored("endless", temp_dir().path());
-    let broken = line.broken.ok_or("endless code must not pass")?;
+    let broken = line.broken.expect("endless code must not pass");
     assert!(broken.contains("is stuck in an endless loop"), "{broken}");
     assert!(!line.covered);
     // An exploration that reports its progress may take longer.
     assert!(explored("long", temp_dir().path()).script.is_some());
-    Ok(())
 }

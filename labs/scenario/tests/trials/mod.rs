@@ -3,21 +3,21 @@
 use crate::{command, run_fake_suite, temp_dir, text};
 use std::process::Stdio;
 
-pub(crate) const TESTS: &[(&str, crate::Test)] = &[
-    ("trials::behaves_like_a_test_binary", behaves_like_a_test_binary),
+tests! {
+    behaves_like_a_test_binary,
     #[cfg(target_os = "linux")]
-    ("trials::a_filter_that_selects_no_test_is_explained", a_filter_that_selects_no_test_is_explained),
-    ("trials::a_script_runs_once", a_script_runs_once),
-    ("trials::seeds_come_from_the_environment", seeds_come_from_the_environment),
-    ("trials::invalid_environment_variables_are_reported", invalid_environment_variables_are_reported),
-    ("trials::failing_runs_write_their_traces", failing_runs_write_their_traces),
-    ("trials::the_last_result_is_saved", the_last_result_is_saved),
-    ("trials::long_runs_are_reported", long_runs_are_reported),
-    ("trials::closing_the_output_early_is_not_an_error", closing_the_output_early_is_not_an_error),
-    ("trials::virtual_time_can_be_limited", virtual_time_can_be_limited),
-];
+    a_filter_that_selects_no_test_is_explained,
+    a_script_runs_once,
+    seeds_come_from_the_environment,
+    invalid_environment_variables_are_reported,
+    failing_runs_write_their_traces,
+    the_last_result_is_saved,
+    long_runs_are_reported,
+    closing_the_output_early_is_not_an_error,
+    virtual_time_can_be_limited,
+}
 
-fn behaves_like_a_test_binary() -> Result<(), String> {
+fn behaves_like_a_test_binary() {
     let traces = temp_dir();
     let listed = run_fake_suite(&["--list"], &[], traces.path());
     assert!(text(&listed.stdout).contains("lab2a_01_first_leader: test\n"), "{}", text(&listed.stdout));
@@ -29,11 +29,10 @@ fn behaves_like_a_test_binary() -> Result<(), String> {
     assert!(text(&failing.stdout).contains("2 passed; 7 failed; 0 ignored"), "{}", text(&failing.stdout));
     let wrong = run_fake_suite(&["lab2a", "--no-such-option"], &[], traces.path());
     assert!(!wrong.status.success() && text(&wrong.stderr).contains("--no-such-option"));
-    Ok(())
 }
 
 /// As in `cargo test | head`.
-fn closing_the_output_early_is_not_an_error() -> Result<(), String> {
+fn closing_the_output_early_is_not_an_error() {
     let traces = temp_dir();
     let mut child = command(&["lab2a_0"], &[], traces.path())
         .stdout(Stdio::piped())
@@ -43,21 +42,19 @@ fn closing_the_output_early_is_not_an_error() -> Result<(), String> {
     drop(child.stdout.take());
     let left = child.wait_with_output().expect("the suite exits");
     assert_eq!((left.status.code(), text(&left.stderr)), (Some(101), String::new()));
-    Ok(())
 }
 
-fn a_script_runs_once() -> Result<(), String> {
+fn a_script_runs_once() {
     let traces = temp_dir();
     let all = ["--raftlab", "run", "--names", "lab2a_09_script", "--seeds", "10"];
     let out = text(&run_fake_suite(&all, &[], traces.path()).stdout);
     assert_eq!(out.lines().count(), 2, "expected one run and the end: {out}");
     assert!(out.contains("\"verdict\":\"pass\""), "the script must run only once: {out}");
     assert!(out.contains("\"seed\":0") && out.contains("{\"type\":\"end\",\"runs\":1}"), "{out}");
-    Ok(())
 }
 
 /// This run takes two seconds of virtual time.
-fn virtual_time_can_be_limited() -> Result<(), String> {
+fn virtual_time_can_be_limited() {
     let traces = temp_dir();
     let run = |longest| {
         let all = ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "2"];
@@ -67,11 +64,10 @@ fn virtual_time_can_be_limited() -> Result<(), String> {
     let (enough, short) = (run("3"), run("1"));
     assert!(enough.contains("\"verdict\":\"pass\""), "{enough}");
     assert!(short.contains("within the run's limit of 1 s of virtual time"), "{short}");
-    Ok(())
 }
 
 /// The suite's second scenario fails for seeds 3 and above.
-fn seeds_come_from_the_environment() -> Result<(), String> {
+fn seeds_come_from_the_environment() {
     let traces = temp_dir();
     let run = |environment: &[(&str, &str)]| {
         let out = run_fake_suite(&["lab2a_02"], environment, traces.path());
@@ -86,11 +82,10 @@ fn seeds_come_from_the_environment() -> Result<(), String> {
         !passed && said.contains("lab2a_02_two_leaders, seed 3, failed"),
         "expected the first failing seed: {said}"
     );
-    Ok(())
 }
 
 /// For `cargo labs progress`. Passing with fewer seeds than the default does not count, but any failure does.
-fn the_last_result_is_saved() -> Result<(), String> {
+fn the_last_result_is_saved() {
     let traces = temp_dir();
     let run = |environment: &[(&str, &str)]| {
         run_fake_suite(&["lab2a_0"], environment, traces.path());
@@ -103,10 +98,9 @@ fn the_last_result_is_saved() -> Result<(), String> {
     assert_eq!(run(&[("RAFTLAB_SEED", "7")]), [None, Some(Some(7)), Some(None)]);
     assert_eq!(run(&[]), [Some(None), Some(Some(3)), Some(None)]);
     assert_eq!(run(&[("RAFTLAB_SEEDS", "3")]), [Some(None), Some(Some(3)), Some(None)]);
-    Ok(())
 }
 
-fn invalid_environment_variables_are_reported() -> Result<(), String> {
+fn invalid_environment_variables_are_reported() {
     let traces = temp_dir();
     let cases: [(&[(&str, &str)], &str); 4] = [
         (
@@ -129,11 +123,10 @@ fn invalid_environment_variables_are_reported() -> Result<(), String> {
         let out = run_fake_suite(&["lab2a_01"], environment, traces.path());
         assert_eq!((out.status.code(), text(&out.stderr)), (Some(2), sentence.to_owned()));
     }
-    Ok(())
 }
 
 /// The progress notices do not affect the result.
-fn long_runs_are_reported() -> Result<(), String> {
+fn long_runs_are_reported() {
     let traces = temp_dir();
     let arguments = ["--raftlab", "run", "--names", "lab2b_06_slow", "--seeds", "2", "--jobs", "2"];
     let environment = [("RAFTLAB_PATIENCE", "1"), ("RAFTLAB_FAKE", "slow")];
@@ -145,19 +138,18 @@ fn long_runs_are_reported() -> Result<(), String> {
     lines.sort_unstable();
     assert_eq!(lines, [line(0), line(0), line(1)]);
     assert_eq!(text(&out.stdout).matches("\"verdict\":\"pass\"").count(), 2);
-    Ok(())
 }
 
-fn failing_runs_write_their_traces() -> Result<(), String> {
+fn failing_runs_write_their_traces() {
     let traces = temp_dir();
     run_fake_suite(&["lab2a_02"], &[], traces.path());
     let file = std::fs::read_to_string(traces.path().join("lab2a_02_two_leaders-3.jsonl"));
-    let file = file.map_err(|why| why.to_string())?;
+    let file = file.expect("the file exists");
     for (number, line) in file.lines().enumerate() {
         tracecheck_schema::read_line(line, number == 0)
-            .map_err(|why| format!("line {}: {why}", number + 1))?;
+            .unwrap_or_else(|error| panic!("line {}: {error}", number + 1));
     }
-    let left = std::fs::read_dir(traces.path()).map_err(|why| why.to_string())?.flatten();
+    let left = std::fs::read_dir(traces.path()).expect("the directory exists").flatten();
     let traces_left = left.filter(|file| file.path().extension().is_some_and(|ending| ending == "jsonl"));
     assert_eq!(traces_left.count(), 1);
     // If the trace cannot be written, the report is still printed and contains the error.
@@ -167,12 +159,11 @@ fn failing_runs_write_their_traces() -> Result<(), String> {
         out.contains("rule        E6 (Raft Figure 3):") && out.contains("Cannot write the trace to"),
         "{out}"
     );
-    Ok(())
 }
 
 /// The parent process acts as cargo: only its command line matters.
 #[cfg(target_os = "linux")]
-fn a_filter_that_selects_no_test_is_explained() -> Result<(), String> {
+fn a_filter_that_selects_no_test_is_explained() {
     let root = temp_dir();
     for (file, test) in
         [("raft/tests/labs/main.rs", "lab2a_01_first_leader"), ("shop/tests/labs/more/b.rs", "lab7b_01_sale")]
@@ -201,5 +192,4 @@ fn a_filter_that_selects_no_test_is_explained() -> Result<(), String> {
         assert_eq!(output.status.code(), Some(code), "{selection} {filter}: {stderr}");
         assert!(stderr.contains(message) && stderr.is_empty() == message.is_empty(), "{filter}: {stderr}");
     }
-    Ok(())
 }

@@ -5,6 +5,7 @@
 //! secret.
 
 use crate::regions_by_file;
+use anyhow::anyhow;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,10 +29,10 @@ const MUTANTS: &str = "grading/mutants/";
 ///
 /// # Errors
 /// Returns an error if a marker or the student file list is invalid.
-pub fn find(course: &Files, starter: &Files) -> Result<Vec<String>, String> {
+pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
     let text = |path: &str| course.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let list = StudentFiles::parse(&text(student_files::PATH))?;
-    let regions = regions_by_file(course, &list).map_err(|wrong| wrong.join("\n"))?;
+    let regions = regions_by_file(course, &list).map_err(|problems| anyhow!(problems.join("\n")))?;
     let sources = course.keys().filter(|path| path.ends_with(".rs"));
     let in_sources: BTreeSet<String> =
         sources.flat_map(|path| long_lines(&text(path)).collect::<Vec<_>>()).collect();

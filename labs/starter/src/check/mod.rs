@@ -12,6 +12,7 @@ mod tree;
 
 use crate::cli::CheckArguments;
 use crate::{Handout, Style, generate};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::signatures;
@@ -66,7 +67,7 @@ fn report(check: impl FnOnce() -> Result<String, CliError>) -> Result<(), CliErr
 
 /// Checks that a starter contains no secrets, and returns its files.
 fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliError> {
-    let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
+    let all = files::read_workspace(&course.root)?;
     let starter = generate(&course.root, handout).map_err(CliError::usage)?;
     let leaks = leaks::find(&all, &starter).map_err(CliError::usage)?;
     if leaks.is_empty() {
@@ -77,12 +78,11 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 
 /// Checks the files: they contain no secrets, and students' files match the kit.
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
-    let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
+    let all = files::read_workspace(&course.root)?;
     let starter = check_leaks(course, &Handout::default())?;
     let offered = |files: &Files, path: &str| {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-        signatures::interface(&text)
-            .map_err(|why| CliError::failed(format!("{path} is not valid Rust: {why}")))
+        signatures::interface(&text).with_context(|| format!("{path} is not valid Rust"))
     };
     let mut count = 0;
     for path in list.files() {
@@ -127,8 +127,8 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
     let mut command = tree.workspace().cargo();
     command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
     let output = command.output().map_err(targets::cargo_spawn_error)?;
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)
-        .map_err(|why| CliError::failed(format!("cargo cannot read the starter: {why}")))?;
+    let metadata: serde_json::Value =
+        serde_json::from_slice(&output.stdout).context("cargo cannot read the starter")?;
     let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
     let name = |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
     let is_students = |package: &&serde_json::Value| {

@@ -37,11 +37,11 @@ pub(super) fn check(
         Ok(format!("an empty core: all {count} scored lab 2 scenarios fail with a one-line message"))
     })?;
     report(|| {
-        let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
+        let all = files::read_workspace(&course.root)?;
         let others = list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
-        let mut solution = files::read(&course.root, others).map_err(CliError::failed)?;
+        let mut solution = files::read(&course.root, others)?;
         solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&all).into_bytes());
-        files::write(&solution, &tree.workspace().root).map_err(CliError::failed)?;
+        files::write(&solution, &tree.workspace().root)?;
         let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
         Ok(format!("a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"))
     })

@@ -28,8 +28,8 @@ pub(super) struct Tree<'a> {
 impl<'a> Tree<'a> {
     /// Returns an empty directory, or the one left by an earlier command.
     pub(super) fn open(course: &'a Workspace, list: &'a StudentFiles) -> Result<Tree<'a>, CliError> {
-        let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
-        let root = sharing::copy_directory(&course.root, "starter").map_err(CliError::failed)?;
+        let all = files::read_workspace(&course.root)?;
+        let root = sharing::copy_directory(&course.root, "starter")?;
         let workspace = Workspace { root, target_directory: Some(targets::directory(&course.root)) };
         Ok(Tree { course, all, list, workspace, own: ModifiedPackages::default() })
     }
@@ -46,12 +46,10 @@ impl<'a> Tree<'a> {
 
     /// Replaces the directory's contents with these files.
     pub(super) fn write_files(&mut self, files: &Files) -> Result<(), CliError> {
-        mirror(files, &self.workspace.root).map_err(CliError::failed)?;
+        mirror(files, &self.workspace.root)?;
         let differ = sharing::differing_files(files, &self.all);
         let differ = differ.into_iter().chain(self.list.files());
-        self.own = ModifiedPackages::containing(files, differ, DEBUG_LEVEL)
-            .map_err(CliError::failed)?
-            .with_setting(OPT_LEVEL);
+        self.own = ModifiedPackages::containing(files, differ, DEBUG_LEVEL)?.with_setting(OPT_LEVEL);
         self.own.copy_mtimes(files, &self.course.root, &self.workspace.root).map_err(CliError::failed)
     }
 

@@ -62,7 +62,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
 }
 
 fn extra_test(name: String, test: impl FnOnce() -> anyhow::Result<()> + Send + 'static) -> ExtraTest {
-    (name, Box::new(|| test().map_err(|error| format!("{error:#}"))))
+    (name, Box::new(test))
 }
 
 /// The judge detects these errors in the trace first, so no scenario shows these messages.
