@@ -1,9 +1,9 @@
 //! Attacks: a few traps, each of which injects one kind of fault at one type of event, again and again.
 
 use crate::Adversary;
-use crate::events::{EventType, Place, Scene, Trigger};
+use crate::events::{EventType, Location, Occurrence, Trigger};
 use crate::faults::Fault;
-use crate::messages::{Release, Rule, Scope, Treatment};
+use crate::messages::{MessageFault, Release, Rule, Scope};
 use labrpc::schema::{Action, Node, Server};
 use labrpc_sim::Link;
 use std::future::{Future, poll_fn};
@@ -13,7 +13,7 @@ use std::task::Poll;
 
 /// What a trap does.
 #[derive(Clone, Debug)]
-enum Blow {
+enum Disruption {
     Server(Fault),
     /// Applies to the calls that the victim makes, or else to those that it serves.
     Messages {
@@ -24,7 +24,7 @@ enum Blow {
 
 /// Whom a trap hits.
 #[derive(Clone, Copy, Debug)]
-enum Aim {
+enum Victim {
     /// The node at which the event happened.
     Node,
     /// The other node that the event concerns, or else another server of the same group.
@@ -36,13 +36,13 @@ enum Aim {
 struct Trap {
     /// `None` for a trap that springs at random times, at a random server.
     event: Option<EventType>,
-    place: Place,
+    location: Location,
     /// The trap lets up to so many events pass.
     max_count: u64,
     /// Lets a few of the messages that the event causes get through.
     max_delay_ms: u64,
-    blow: Blow,
-    aim: Aim,
+    disruption: Disruption,
+    victim: Victim,
     duration_ms: RangeInclusive<u64>,
     /// The time from the beginning of a fault until the trap is set again. Faults can overlap.
     pause_ms: RangeInclusive<u64>,
@@ -72,7 +72,8 @@ const OTHER_FAULTS: [Fault; 7] = [
 
 /// Completes when the first of two futures does.
 async fn race(first: impl Future, second: impl Future) {
-    let (mut first, mut second) = (pin!(first), pin!(second));
+    let mut first = pin!(first);
+    let mut second = pin!(second);
     poll_fn(|context| {
         let is_done = first.as_mut().poll(context).is_ready() || second.as_mut().poll(context).is_ready();
         if is_done { Poll::Ready(()) } else { Poll::Pending }
@@ -110,19 +111,18 @@ impl Adversary {
 
     /// Begins an attack on one server, which the others of its group should hardly notice.
     pub fn attack_only(&self, victim: Server) {
-        for blow in
+        for disruption in
             [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_message_fault()]
         {
-            self.set(Trap { aim: Aim::Only(victim), event: None, ..self.draw_trap(blow) });
+            self.set(Trap { victim: Victim::Only(victim), event: None, ..self.draw_trap(disruption) });
         }
     }
 
     /// Makes these servers useless in one way or another, until [`heal`](Self::heal) is called.
     pub fn disable(&self, victims: &[Server]) {
         for victim in victims {
-            if let Blow::Server(fault) =
-                self.draw_fault(&[Fault::Crash, Fault::Pause, Fault::Isolate, Fault::Deafen, Fault::Mute])
-            {
+            let faults = [Fault::Crash, Fault::Pause, Fault::Isolate, Fault::Deafen, Fault::Mute];
+            if let Disruption::Server(fault) = self.draw_fault(&faults) {
                 self.inject(fault, *victim, None);
             }
         }
@@ -135,24 +135,25 @@ impl Adversary {
 
     /// Completes right after a node has recorded so many more events of a kind, or after `max_ms`.
     pub async fn after(&self, node: Node, action: Action, count: u64, max_ms: u64) {
-        race(
-            self.events.next(Trigger { event: action.into(), at: Place::Node(node), count }),
-            self.sleep_ms(max_ms),
-        )
-        .await;
+        let trigger = Trigger { event: action.into(), at: Location::Node(node), count };
+        race(self.events.next(trigger), self.sleep_ms(max_ms)).await;
     }
 
-    fn draw_fault(&self, faults: &[Fault]) -> Blow {
+    fn draw_fault(&self, faults: &[Fault]) -> Disruption {
         let is_allowed = |fault: &Fault| {
             self.target.restart.is_some() || !matches!(fault, Fault::Crash | Fault::PowerFailure)
         };
-        Blow::Server(self.dice.pick(&faults.iter().copied().filter(is_allowed).collect::<Vec<_>>()))
+        Disruption::Server(self.dice.pick(&faults.iter().copied().filter(is_allowed).collect::<Vec<_>>()))
     }
 
     /// Chooses among types of events, not among events, so a rare one is as likely as a heartbeat.
     pub(crate) fn draw_event(&self) -> EventType {
-        let seen = self.events.seen();
-        if seen.is_empty() || self.dice.percent(65) { self.draw_milestone() } else { self.dice.pick(&seen) }
+        let seen_events = self.events.seen();
+        if seen_events.is_empty() || self.dice.percent(65) {
+            self.draw_milestone()
+        } else {
+            self.dice.pick(&seen_events)
+        }
     }
 
     pub(crate) fn draw_milestone(&self) -> EventType {
@@ -162,116 +163,113 @@ impl Adversary {
         }
     }
 
-    fn draw_message_fault(&self) -> Blow {
-        Blow::Messages { rule: self.draw_rule(), is_caller: self.dice.percent(65) }
+    fn draw_message_fault(&self) -> Disruption {
+        Disruption::Messages { rule: self.draw_rule(), is_caller: self.dice.percent(65) }
     }
 
     /// Cuts off the whole group soon after each election, until the leader has given up. No log gets ahead of the others in
     /// the meantime, so the same server often leads again, and gets the replies from its own past.
     fn repeat_elections(&self, election: Action) {
-        let trap =
-            Trap { max_count: 1, end: None, aim: Aim::Node, ..self.draw_trap(Blow::Server(Fault::Blackout)) };
+        let trap = self.draw_trap(Disruption::Server(Fault::Blackout));
+        let trap = Trap { max_count: 1, end: None, victim: Victim::Node, ..trap };
         let trap = Trap { duration_ms: 1_200..=1_300, pause_ms: 1_200..=1_200, ..trap };
         self.set(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
         self.set(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
         let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
-        let rule = Rule { treatment: Treatment::Hold, is_reply: false, method: None, percent: 50, release };
+        let rule = Rule { fault: MessageFault::Hold, is_reply: false, method: None, percent: 50, release };
         for caller in self.target.groups.concat() {
-            self.messages.add(rule.clone(), Scope { caller: Some(caller.into()), callee: None });
-            self.messages.add(
-                Rule { is_reply: true, percent: 10, ..rule.clone() },
-                Scope { caller: Some(caller.into()), callee: None },
-            );
+            let scope = Scope { caller: Some(caller.into()), callee: None };
+            self.messages.add(rule.clone(), scope);
+            self.messages.add(Rule { is_reply: true, percent: 10, ..rule.clone() }, scope);
         }
     }
 
-    fn draw_trap(&self, blow: Blow) -> Trap {
-        let (dice, longest) = (&self.dice, self.dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]));
+    fn draw_trap(&self, disruption: Disruption) -> Trap {
+        let dice = &self.dice;
+        let max_ms = self.dice.pick(&[100, 100, 700, 700, 1_500, 1_500, 1_500, 4_500]);
         Trap {
             event: Some(self.draw_event()),
-            place: if self.target.election.is_some() && dice.percent(50) {
-                Place::Leader
+            location: if self.target.election.is_some() && dice.percent(50) {
+                Location::Leader
             } else {
-                Place::Anywhere
+                Location::Anywhere
             },
             max_count: dice.pick(&[1, 3, 3, 8]),
             max_delay_ms: dice.pick(&[0, 0, 3, 30]),
-            blow,
-            aim: dice.pick(&[Aim::Node, Aim::Node, Aim::Node, Aim::Peer]),
-            duration_ms: longest / 3..=longest,
-            pause_ms: longest / 6..=longest,
+            disruption,
+            victim: dice.pick(&[Victim::Node, Victim::Node, Victim::Node, Victim::Peer]),
+            duration_ms: max_ms / 3..=max_ms,
+            pause_ms: max_ms / 6..=max_ms,
             end: dice.percent(30).then(|| self.draw_event()),
         }
     }
 
     /// Starts the task that springs a trap until the attack ends.
     fn set(&self, trap: Trap) {
-        let (this, attack) = (self.clone(), self.attacks.get());
+        let adversary = self.clone();
+        let attack = self.attacks.get();
         let task = async move {
             loop {
-                let scene = this.await_cue(&trap).await;
-                if this.attacks.get() != attack {
+                let occurrence = adversary.await_trigger(&trap).await;
+                if adversary.attacks.get() != attack {
                     return;
                 }
-                this.spring(&trap, scene, this.dice.draw(trap.duration_ms.clone()));
-                this.sleep_ms(this.dice.draw(trap.pause_ms.clone())).await;
+                adversary.fire_trap(&trap, occurrence, adversary.dice.draw(trap.duration_ms.clone()));
+                adversary.sleep_ms(adversary.dice.draw(trap.pause_ms.clone())).await;
             }
         };
         self.sim.spawn(Node::Run, Box::pin(task));
     }
 
-    async fn await_cue(&self, trap: &Trap) -> Scene {
+    async fn await_trigger(&self, trap: &Trap) -> Occurrence {
         let Some(event) = trap.event else {
             self.sleep_ms(self.dice.draw(0..=600)).await;
-            return Scene { node: self.dice.pick(&self.target.groups.concat()).into(), peer: None };
+            return Occurrence { node: self.dice.pick(&self.target.groups.concat()).into(), peer: None };
         };
-        let scene = self
-            .events
-            .next(Trigger { event, at: trap.place, count: self.dice.draw(1..=trap.max_count) })
-            .await;
+        let count = self.dice.draw(1..=trap.max_count);
+        let occurrence = self.events.next(Trigger { event, at: trap.location, count }).await;
         if trap.max_delay_ms > 0 {
             self.sleep_ms(self.dice.draw(0..=trap.max_delay_ms)).await;
         }
-        scene
+        occurrence
     }
 
-    fn spring(&self, trap: &Trap, Scene { node, peer }: Scene, duration_ms: u64) {
+    fn fire_trap(&self, trap: &Trap, Occurrence { node, peer }: Occurrence, duration_ms: u64) {
         let neighbor = || Some(self.dice.pick(self.group_of(node.server()?)?).into());
-        let (victim, peer) = match trap.aim {
-            Aim::Node => (node, peer),
-            Aim::Peer => (peer.or_else(neighbor).unwrap_or(node), Some(node)),
-            Aim::Only(server) => (server.into(), None),
+        let (victim, peer) = match trap.victim {
+            Victim::Node => (node, peer),
+            Victim::Peer => (peer.or_else(neighbor).unwrap_or(node), Some(node)),
+            Victim::Only(server) => (server.into(), None),
         };
-        let undo: Box<dyn FnOnce(&Adversary)> = match &trap.blow {
-            Blow::Server(fault) => {
+        let undo: Box<dyn FnOnce(&Adversary)> = match &trap.disruption {
+            Disruption::Server(fault) => {
                 let is_target = |server: &Server| self.group_of(*server).is_some();
-                let involved =
+                let involved_server =
                     [Some(victim), peer].into_iter().flatten().filter_map(Node::server).find(is_target);
-                let server = involved.unwrap_or_else(|| self.dice.pick(&self.target.groups.concat()));
+                let server = involved_server.unwrap_or_else(|| self.dice.pick(&self.target.groups.concat()));
                 let damages = self.inject(*fault, server, peer.and_then(Node::server));
-                Box::new(move |this| this.repair(&damages))
+                Box::new(move |adversary| adversary.repair(&damages))
             }
-            Blow::Messages { rule, is_caller } => {
+            Disruption::Messages { rule, is_caller } => {
                 let peer = peer.or_else(neighbor).filter(|peer| *peer != victim && self.dice.percent(50));
                 let (caller, callee) = if *is_caller { (Some(victim), peer) } else { (peer, Some(victim)) };
-                let added = self.messages.add(rule.clone(), Scope { caller, callee });
-                Box::new(move |this| this.messages.remove(&added))
+                let rule_handle = self.messages.add(rule.clone(), Scope { caller, callee });
+                Box::new(move |adversary| adversary.messages.remove(&rule_handle))
             }
         };
-        let (this, attack, end) = (self.clone(), self.attacks.get(), trap.end);
+        let adversary = self.clone();
+        let attack = self.attacks.get();
+        let end = trap.end;
         let task = async move {
             match end {
                 Some(event) => {
-                    race(
-                        this.events.next(Trigger { event, at: Place::Anywhere, count: 1 }),
-                        this.sleep_ms(duration_ms),
-                    )
-                    .await
+                    let trigger = Trigger { event, at: Location::Anywhere, count: 1 };
+                    race(adversary.events.next(trigger), adversary.sleep_ms(duration_ms)).await;
                 }
-                None => this.sleep_ms(duration_ms).await,
+                None => adversary.sleep_ms(duration_ms).await,
             }
-            if this.attacks.get() == attack {
-                undo(&this);
+            if adversary.attacks.get() == attack {
+                undo(&adversary);
             }
         };
         self.sim.spawn(Node::Run, Box::pin(task));

@@ -31,7 +31,7 @@ pub struct Task {
     node: Node,
     /// The task owns the text, so it is gone when the task has returned or its node has crashed.
     request: Weak<str>,
-    began: Duration,
+    started_at: Duration,
 }
 
 impl Task {
@@ -76,19 +76,20 @@ impl Adversary {
 
     /// Calls `monitor` with every record from now on.
     pub fn monitor(&self, mut monitor: Box<dyn FnMut(&Record) -> ScenarioResult>) {
-        let this = self.clone();
+        let adversary = self.clone();
         self.sim.watch(move |record| {
-            this.report(monitor(record));
+            adversary.report(monitor(record));
             false
         });
     }
 
     /// Runs a task on a node. `request` completes the sentence "s1 was asked …".
     pub fn spawn(&self, node: Node, request: &str, task: ScenarioFuture) -> Task {
-        let (this, request) = (self.clone(), Rc::<str>::from(request));
-        let handle = Task { node, request: Rc::downgrade(&request), began: self.sim.now() };
+        let adversary = self.clone();
+        let request = Rc::<str>::from(request);
+        let handle = Task { node, request: Rc::downgrade(&request), started_at: self.sim.now() };
         let task = async move {
-            this.report(task.await);
+            adversary.report(task.await);
             drop(request);
         };
         self.sim.spawn(node, Box::pin(task));
@@ -105,12 +106,12 @@ impl Adversary {
     pub async fn await_tasks(&self, within_ms: u64) -> ScenarioResult {
         let oldest = || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
         self.wait_until(within_ms, &|| oldest().is_none()).await;
-        let Some(Task { node, request, began }) = oldest() else { return Ok(()) };
+        let Some(Task { node, request, started_at }) = oldest() else { return Ok(()) };
         Err(unmet(
             DESIGN,
             format!(
                 "At {:.3} s, {node} was asked {}, and it has not answered {} s after the last fault.",
-                began.as_secs_f64(),
+                started_at.as_secs_f64(),
                 request.upgrade().as_deref().unwrap_or_default(),
                 within_ms / 1_000
             ),
@@ -125,26 +126,22 @@ impl Adversary {
     }
 
     /// Returns the number of requests that these nodes have sent over links that are not cut.
-    pub fn requests(&self, is_meant: &dyn Fn(Node) -> bool) -> u64 {
-        self.messages
-            .requests
-            .borrow()
-            .iter()
-            .filter(|(node, _)| is_meant(*node))
-            .map(|(_, count)| count)
-            .sum()
+    pub fn requests(&self, is_selected: &dyn Fn(Node) -> bool) -> u64 {
+        let requests = self.messages.requests.borrow();
+        requests.iter().filter(|(node, _)| is_selected(*node)).map(|(_, count)| count).sum()
     }
 
     async fn measure(&self, ms: u64) -> SortedMap<Node, Load> {
-        let (before, end) =
-            (self.messages.requests.borrow().clone(), self.sim.now() + Duration::from_millis(ms));
+        let before = self.messages.requests.borrow().clone();
+        let end = self.sim.now() + Duration::from_millis(ms);
         let mut loads = SortedMap::default();
         for (node, tasks) in self.sim.tasks().iter().filter(|(node, _)| *node != Node::Run) {
             loads.insert(*node, Load { requests: 0, tasks: *tasks });
         }
         while self.sim.now() < end {
             self.sleep_ms(ms / 8).await;
-            let (tasks, requests) = (self.sim.tasks(), self.messages.requests.borrow());
+            let tasks = self.sim.tasks();
+            let requests = self.messages.requests.borrow();
             for (node, load) in loads.iter_mut() {
                 load.tasks = load.tasks.min(tasks.get(node).copied().unwrap_or(0));
                 load.requests = requests.get(node).unwrap_or(&0) - before.get(node).unwrap_or(&0);

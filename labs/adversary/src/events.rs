@@ -23,7 +23,7 @@ impl From<Action> for EventType {
 
 /// Where an event happened.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Scene {
+pub(crate) struct Occurrence {
     pub(crate) node: Node,
     /// The other node that the event concerns, such as the sender of a message.
     pub(crate) peer: Option<Node>,
@@ -31,7 +31,7 @@ pub(crate) struct Scene {
 
 /// Where events count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     Anywhere,
     Node(Node),
     /// Any server that believes to be the leader.
@@ -42,7 +42,7 @@ pub(crate) enum Place {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
     pub(crate) event: EventType,
-    pub(crate) at: Place,
+    pub(crate) at: Location,
     pub(crate) count: u64,
 }
 
@@ -53,7 +53,7 @@ enum Reaction {
 
 #[derive(Default)]
 struct Alarm {
-    scene: Cell<Option<Scene>>,
+    occurrence: Cell<Option<Occurrence>>,
     waker: Cell<Option<Waker>>,
 }
 
@@ -114,17 +114,17 @@ impl Events {
                 self.seen.borrow_mut().push(event);
             }
             state.waiting.retain_mut(|(trigger, reaction)| {
-                let is_there = match trigger.at {
-                    Place::Anywhere => true,
-                    Place::Node(only) => only == node,
-                    Place::Leader => record.state.is_some_and(|state| state.role == Role::Leader),
+                let is_at_location = match trigger.at {
+                    Location::Anywhere => true,
+                    Location::Node(required_node) => required_node == node,
+                    Location::Leader => record.state.is_some_and(|state| state.role == Role::Leader),
                 };
-                trigger.count -= u64::from(trigger.event == event && is_there);
+                trigger.count -= u64::from(trigger.event == event && is_at_location);
                 match reaction {
                     _ if trigger.count > 0 => return true,
                     Reaction::Release(latch) => latch.release(),
                     Reaction::Wake(alarm) => {
-                        alarm.scene.set(Some(Scene { node, peer }));
+                        alarm.occurrence.set(Some(Occurrence { node, peer }));
                         alarm.waker.take().into_iter().for_each(Waker::wake);
                     }
                 }
@@ -144,12 +144,12 @@ impl Events {
     }
 
     /// Completes at the instant of the event, right after the node's turn.
-    pub(crate) async fn next(&self, trigger: Trigger) -> Scene {
+    pub(crate) async fn next(&self, trigger: Trigger) -> Occurrence {
         let alarm = Rc::new(Alarm::default());
         self.with_state(trigger.event, |state| state.waiting.push((trigger, Reaction::Wake(alarm.clone()))));
         poll_fn(|context| {
             alarm.waker.set(Some(context.waker().clone()));
-            alarm.scene.get().map_or(Poll::Pending, Poll::Ready)
+            alarm.occurrence.get().map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }

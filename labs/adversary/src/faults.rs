@@ -75,11 +75,8 @@ impl Adversary {
             Fault::Mute => others.iter().map(|other| Damage::Cut(victim, *other)).collect(),
             Fault::CutLink => {
                 let peer = peer.filter(|peer| others.contains(peer));
-                links(
-                    &[victim],
-                    &peer.map_or_else(|| self.dice.sample(&others, 1..=1), |peer| vec![peer]),
-                    Damage::Cut,
-                )
+                let peers = peer.map_or_else(|| self.dice.sample(&others, 1..=1), |peer| vec![peer]);
+                links(&[victim], &peers, Damage::Cut)
             }
             Fault::Partition => {
                 let allies = (group.len() as u64 / 2).saturating_sub(1);

@@ -1,7 +1,7 @@
 //! Faults of single messages: they are lost, held back until an event, or repeated at an event.
 
 use crate::Adversary;
-use crate::events::{EventType, Place, Trigger};
+use crate::events::{EventType, Location, Trigger};
 use labrpc::schema::Node;
 use labrpc_sim::{Handling, Latch, Message, MessageType};
 use raftlab_types::sorted::SortedMap;
@@ -9,7 +9,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Treatment {
+pub(crate) enum MessageFault {
     Lose,
     Hold,
     Repeat,
@@ -28,7 +28,7 @@ pub(crate) struct Release {
 /// What happens to some messages.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
-    pub(crate) treatment: Treatment,
+    pub(crate) fault: MessageFault,
     pub(crate) is_reply: bool,
     /// The only method that the rule applies to, if any.
     pub(crate) method: Option<MessageType>,
@@ -58,13 +58,13 @@ pub(crate) struct Messages {
 impl Messages {
     /// Applies a rule until the result is [removed](Messages::remove).
     pub(crate) fn add(&self, rule: Rule, scope: Scope) -> Rc<(Rule, Scope)> {
-        let added = Rc::new((rule, scope));
-        self.rules.borrow_mut().push(added.clone());
-        added
+        let entry = Rc::new((rule, scope));
+        self.rules.borrow_mut().push(entry.clone());
+        entry
     }
 
-    pub(crate) fn remove(&self, added: &Rc<(Rule, Scope)>) {
-        self.rules.borrow_mut().retain(|other| !Rc::ptr_eq(other, added));
+    pub(crate) fn remove(&self, entry: &Rc<(Rule, Scope)>) {
+        self.rules.borrow_mut().retain(|other| !Rc::ptr_eq(other, entry));
     }
 
     pub(crate) fn clear(&self) {
@@ -75,7 +75,7 @@ impl Messages {
     fn count(&self, caller: Node, method: MessageType) {
         *self.requests.borrow_mut().get_or_default(caller) += 1;
         let mut methods = self.methods.borrow_mut();
-        match methods.iter_mut().find(|(known, _)| *known == method) {
+        match methods.iter_mut().find(|(known_method, _)| *known_method == method) {
             Some((_, count)) => *count += 1,
             None => methods.push((method, 1)),
         }
@@ -91,33 +91,31 @@ impl Adversary {
             self.messages.count(caller, method);
         }
         let latch = |Release { event, at_caller, max_count }| {
-            let (latch, at) = (Latch::default(), Place::Node(if at_caller { caller } else { callee }));
+            let latch = Latch::default();
+            let at = Location::Node(if at_caller { caller } else { callee });
             self.events
                 .release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
             latch
         };
         // Such a reply is recent, but is about an old request.
         if answers_held && self.dice.percent(self.messages.held_twice_percent.get()) {
-            return Some(Handling::Hold(latch(Release {
-                event: self.draw_milestone(),
-                at_caller: true,
-                max_count: 3,
-            })));
+            let release = Release { event: self.draw_milestone(), at_caller: true, max_count: 3 };
+            return Some(Handling::Hold(latch(release)));
         }
         let rules = self.messages.rules.borrow();
-        let (rule, _) = &**rules.iter().find(|added| {
-            let (rule, scope) = &***added;
+        let (rule, _) = &**rules.iter().find(|entry| {
+            let (rule, scope) = &***entry;
             rule.is_reply == kind.is_reply
-                && scope.caller.is_none_or(|only| only == caller)
-                && scope.callee.is_none_or(|only| only == callee)
-                && rule.method.is_none_or(|only| only == method)
+                && scope.caller.is_none_or(|required| required == caller)
+                && scope.callee.is_none_or(|required| required == callee)
+                && rule.method.is_none_or(|required| required == method)
                 && self.dice.percent(rule.percent)
         })?;
         let release = || rule.release.unwrap_or_else(|| self.draw_release());
-        Some(match rule.treatment {
-            Treatment::Lose => Handling::Lose,
-            Treatment::Hold => Handling::Hold(latch(release())),
-            Treatment::Repeat => Handling::Repeat(latch(release())),
+        Some(match rule.fault {
+            MessageFault::Lose => Handling::Lose,
+            MessageFault::Hold => Handling::Hold(latch(release())),
+            MessageFault::Repeat => Handling::Repeat(latch(release())),
         })
     }
 
@@ -135,13 +133,14 @@ impl Adversary {
     }
 
     pub(crate) fn draw_rule(&self) -> Rule {
-        let (dice, methods) = (&self.dice, self.messages.methods.borrow());
-        let repeat = if self.target.repeats { Treatment::Repeat } else { Treatment::Hold };
-        let treatment =
-            dice.pick(&[Treatment::Lose, Treatment::Hold, Treatment::Hold, Treatment::Hold, repeat, repeat]);
+        let dice = &self.dice;
+        let methods = self.messages.methods.borrow();
+        let repeat = if self.target.repeats { MessageFault::Repeat } else { MessageFault::Hold };
+        let hold = MessageFault::Hold;
+        let fault = dice.pick(&[MessageFault::Lose, hold, hold, hold, repeat, repeat]);
         Rule {
-            treatment,
-            is_reply: treatment != Treatment::Repeat && dice.percent(50),
+            fault,
+            is_reply: fault != MessageFault::Repeat && dice.percent(50),
             method: (!methods.is_empty() && dice.percent(35)).then(|| dice.pick(&methods).0),
             percent: dice.pick(&[25, 60, 100]),
             release: dice.percent(50).then(|| self.draw_release()),
@@ -155,7 +154,7 @@ impl Adversary {
         for (method, count) in methods.into_iter().filter(|_| self.dice.percent(50)) {
             let rule = self.draw_rule();
             let share = if 5 * count > total { 15 } else { 40 };
-            let percent = if rule.treatment == Treatment::Repeat { 2 * share } else { share };
+            let percent = if rule.fault == MessageFault::Repeat { 2 * share } else { share };
             self.messages
                 .add(Rule { method: Some(method), percent, release: None, ..rule }, Scope::default());
         }
