@@ -12,7 +12,7 @@ pub struct Attempts {
     op: Op,
     call: KvCall,
     at: Stamp,
-    asked: Vec<GroupId>,
+    asked_groups: Vec<GroupId>,
     pub refusals: u32,
     reads: u32,
     pub is_executed: bool,
@@ -53,15 +53,20 @@ impl Observer {
             }
             Event::Invoke { op, call } => {
                 self.last_commands.remove(&node);
-                let (op, call, at, asked) = (*op, KvCall::clone(call), record.at, Vec::new());
-                self.clients.insert(
-                    node,
-                    Attempts { op, call, at, asked, refusals: 0, reads: 0, is_executed: false },
-                );
+                let attempts = Attempts {
+                    op: *op,
+                    call: KvCall::clone(call),
+                    at: record.at,
+                    asked_groups: Vec::new(),
+                    refusals: 0,
+                    reads: 0,
+                    is_executed: false,
+                };
+                self.clients.insert(node, attempts);
             }
             Event::KvSend { kind: KvKind::Request, to, .. } => {
                 if let Some(attempts) = self.clients.get_mut(&node) {
-                    attempts.asked.extend(group_of(*to));
+                    attempts.asked_groups.extend(group_of(*to));
                 }
             }
             Event::LayoutStored { by, layout } => {
@@ -76,10 +81,10 @@ impl Observer {
                 }
             }
             Event::WrongGroup { .. } => {
-                self.clients.get_mut(&node).into_iter().for_each(|one| one.refusals += 1)
+                self.clients.get_mut(&node).into_iter().for_each(|attempts| attempts.refusals += 1)
             }
             Event::LayoutRead { .. } => {
-                self.clients.get_mut(&node).into_iter().for_each(|one| one.reads += 1)
+                self.clients.get_mut(&node).into_iter().for_each(|attempts| attempts.reads += 1)
             }
             Event::Executed { op, outcome, .. } if outcome.is_ok() => {
                 let attempts = self.clients.get_mut(&Node::Client(op.client_id));
@@ -91,15 +96,15 @@ impl Observer {
 
     fn note(&mut self, server: Node, index: Index, shard: Shard, status: ShardStatus) {
         let Some(group) = group_of(server) else { return };
-        let known = self.statuses.get_or_insert_with((shard, group), || (index, status));
-        if index > known.0 {
-            *known = (index, status);
+        let latest = self.statuses.get_or_insert_with((shard, group), || (index, status));
+        if index > latest.0 {
+            *latest = (index, status);
         }
     }
 
-    fn with_status(&self, shard: Shard, wanted: ShardStatus) -> Option<GroupId> {
+    fn with_status(&self, shard: Shard, expected: ShardStatus) -> Option<GroupId> {
         let mut groups = self.statuses.range((shard, GroupId(0))..=(shard, GroupId(u8::MAX)));
-        groups.find(|(_, (_, status))| *status == wanted).map(|((_, group), _)| *group)
+        groups.find(|(_, (_, status))| *status == expected).map(|((_, group), _)| *group)
     }
 
     /// Returns what a client has done for its last operation.
@@ -114,8 +119,8 @@ impl Observer {
 
     /// Whether every group holds only its shards in this configuration.
     pub fn holds_only(&self, config: &ShardConfig) -> bool {
-        let mut held = self.statuses.iter().filter(|(_, (_, status))| *status != ShardStatus::Absent);
-        held.all(|((shard, group), _)| config.owners[*shard] == *group)
+        let mut held_shards = self.statuses.iter().filter(|(_, (_, status))| *status != ShardStatus::Absent);
+        held_shards.all(|((shard, group), _)| config.owners[*shard] == *group)
     }
 
     /// Says where a shard is that has not reached group `to`.
@@ -155,16 +160,16 @@ impl Observer {
         (format!("{op} (`{call}`)"), vec![Witness { at: *at, note: "the operation".to_owned() }])
     }
 
-    /// Explains why a client's last operation had no result. `how` completes the sentence "c1/2 …".
-    pub fn explain_operation(&self, client: Node, layout: &Layout, how: &str) -> Expectation {
-        let Attempts { call, asked, reads, .. } = self.attempts(client);
+    /// Explains why a client's last operation had no result. `outcome` completes the sentence "c1/2 …".
+    pub fn explain_operation(&self, client: Node, layout: &Layout, outcome: &str) -> Expectation {
+        let Attempts { call, asked_groups, reads, .. } = self.attempts(client);
         let shard = shard_of(call.key());
-        let (why, expected) = match self.serving(shard) {
+        let (reason, expected) = match self.serving(shard) {
             None => (
                 self.whereabouts(shard, layout.latest().owners[shard]),
                 "The shard's move should have been completed.",
             ),
-            Some(group) if asked.contains(&group) => (
+            Some(group) if asked_groups.contains(&group) => (
                 format!(
                     "the client asked {group}, which serves shard {shard}, but returned no result from it"
                 ),
@@ -190,6 +195,6 @@ impl Observer {
             ),
         };
         let (operation, witnesses) = self.operation(client);
-        unmet("the course's design", format!("{operation} {how}: {why}."), expected, witnesses)
+        unmet("the course's design", format!("{operation} {outcome}: {reason}."), expected, witnesses)
     }
 }

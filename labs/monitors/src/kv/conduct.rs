@@ -11,14 +11,14 @@ const SECOND: u64 = 1_000_000_000;
 
 /// A request that a server has not answered yet.
 #[derive(Clone, Copy)]
-struct Waiting {
+struct WaitingRequest {
     op: Op,
     is_forwarded: bool,
     at: Stamp,
     since_ns: u64,
 }
 
-impl Waiting {
+impl WaitingRequest {
     fn witness(&self) -> Witness {
         Witness { at: self.at, note: format!("{} arrives", self.op) }
     }
@@ -27,7 +27,7 @@ impl Waiting {
 #[derive(Default)]
 struct Queue {
     /// Oldest first.
-    waiting: Vec<Waiting>,
+    waiting: Vec<WaitingRequest>,
     /// When the server last knew of a coordinator, and when it last resumed.
     coordinator_ns: Option<u64>,
     resumed_ns: u64,
@@ -72,13 +72,8 @@ impl Conduct {
                 self.check_failure(op)?;
             }
             Event::KvslibStop { .. } => {
-                let own: Vec<_> = self
-                    .unavailable
-                    .iter()
-                    .map(|(key, _)| *key)
-                    .filter(|(client, _)| *client == node)
-                    .collect();
-                for key in own {
+                let keys = self.unavailable.iter().map(|(key, _)| *key).filter(|(client, _)| *client == node);
+                for key in Vec::from_iter(keys) {
                     self.unavailable.remove(&key);
                 }
             }
@@ -106,90 +101,84 @@ impl Conduct {
 
     /// Returns the oldest client request that has been waiting at a server since before `ns`.
     pub fn waiting_since(&self, server: Server, ns: u64) -> Option<(Op, Witness)> {
-        let oldest = self.queues.get(&server)?.of_clients().find(|waiting| waiting.since_ns < ns)?;
+        let oldest = self.queues.get(&server)?.client_requests().find(|request| request.since_ns < ns)?;
         Some((oldest.op, oldest.witness()))
     }
 }
 
 impl Queue {
-    fn of_clients(&self) -> impl Iterator<Item = &Waiting> {
-        self.waiting.iter().filter(|waiting| !waiting.is_forwarded)
+    fn client_requests(&self) -> impl Iterator<Item = &WaitingRequest> {
+        self.waiting.iter().filter(|request| !request.is_forwarded)
     }
 
     fn observe(&mut self, server: Server, record: &Record, limits: Limits) -> ScenarioResult {
-        let (now, limit, max_wait) =
-            (record.t_ns, limits.waiting, limits.no_quorum.as_nanos() as u64 + SECOND);
+        let now = record.t_ns;
+        let limit = limits.waiting;
+        let max_wait = limits.no_quorum.as_nanos() as u64 + SECOND;
         if record.state.is_some_and(|state| state.leader_id.is_some()) {
             self.coordinator_ns = Some(now);
         }
-        let fail = |sentence: String, expected: &str, waiting: &Waiting| {
-            Err(unmet(DESIGN, sentence, expected, vec![waiting.witness()]))
+        let fail = |message: String, expected: &str, request: &WaitingRequest| {
+            Err(unmet(DESIGN, message, expected, vec![request.witness()]))
         };
-        if let Some(oldest) =
-            self.of_clients().next().filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > max_wait)
+        if let Some(oldest) = self
+            .client_requests()
+            .next()
+            .filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > max_wait)
         {
-            let sentence =
+            let message =
                 format!("{server} has kept {} waiting for more than {} ms.", oldest.op, max_wait / 1_000_000);
-            return fail(
-                sentence,
-                &format!(
-                    "It should refuse a request when `limits.no_quorum` has passed, which is {:?}.",
-                    limits.no_quorum
-                ),
-                oldest,
+            let expected = format!(
+                "It should refuse a request when `limits.no_quorum` has passed, which is {:?}.",
+                limits.no_quorum
             );
+            return fail(message, &expected, oldest);
         }
-        if let Some(extra) = self.of_clients().filter(|waiting| waiting.since_ns < now).nth(limit) {
-            let sentence =
-                format!("{server} keeps {} waiting, in addition to {limit} earlier requests.", extra.op);
-            return fail(
-                sentence,
-                "It should refuse a request at once if `limits.waiting` others are waiting.",
-                extra,
+        if let Some(excess_request) =
+            self.client_requests().filter(|request| request.since_ns < now).nth(limit)
+        {
+            let message = format!(
+                "{server} keeps {} waiting, in addition to {limit} earlier requests.",
+                excess_request.op
             );
+            let expected = "It should refuse a request at once if `limits.waiting` others are waiting.";
+            return fail(message, expected, excess_request);
         }
         match &record.event {
             Event::KvRecv { kind: kind @ (KvKind::Request | KvKind::Forward), op, .. } => {
-                self.waiting.push(Waiting {
-                    op: *op,
-                    is_forwarded: *kind == KvKind::Forward,
-                    at: record.at,
-                    since_ns: now,
-                });
+                let is_forwarded = *kind == KvKind::Forward;
+                self.waiting.push(WaitingRequest { op: *op, is_forwarded, at: record.at, since_ns: now });
             }
             Event::KvSend { kind: kind @ (KvKind::Reply | KvKind::ForwardReply), op, .. } => {
-                let is_answered = |waiting: &Waiting| {
-                    waiting.op == *op && waiting.is_forwarded == (*kind == KvKind::ForwardReply)
+                let is_answered = |request: &WaitingRequest| {
+                    request.op == *op && request.is_forwarded == (*kind == KvKind::ForwardReply)
                 };
                 self.waiting.iter().position(is_answered).map(|position| self.waiting.remove(position));
             }
             Event::KvSend { kind: KvKind::Forward, op, .. }
-                if self.of_clients().all(|waiting| waiting.op != *op) =>
+                if self.client_requests().all(|request| request.op != *op) =>
             {
-                if let Some(forwarded) = self.waiting.iter().find(|waiting| waiting.op == *op) {
-                    let sentence =
+                if let Some(request) = self.waiting.iter().find(|request| request.op == *op) {
+                    let message =
                         format!("{server} forwarded {op}, which another server had forwarded to it.");
-                    return fail(
-                        sentence,
-                        "It should refuse the request. Otherwise requests can go in circles.",
-                        forwarded,
-                    );
+                    let expected = "It should refuse the request. Otherwise requests can go in circles.";
+                    return fail(message, expected, request);
                 }
             }
             Event::PutResult { op, outcome: KvOutcome::Failed {} }
             | Event::GetResult { op, outcome: KvOutcome::Failed {} } => {
-                let mut copies = self.waiting.iter().filter(|waiting| waiting.op == *op);
-                if let (Some(only), None) = (copies.next(), copies.next())
-                    && (only.is_forwarded, only.since_ns) == (false, now)
+                let mut copies = self.waiting.iter().filter(|request| request.op == *op);
+                if let (Some(request), None) = (copies.next(), copies.next())
+                    && (request.is_forwarded, request.since_ns) == (false, now)
                     && self.waiting.len() <= limit
                     && self.coordinator_ns.is_some_and(|ns| now - ns < SECOND)
                 {
                     let others = self.waiting.len() - 1;
-                    let sentence = format!(
+                    let message = format!(
                         "{server} refused {op} at once, although only {others} other requests were waiting."
                     );
                     let expected = "A request should wait for a coordinator, unless `limits.waiting` others are waiting.";
-                    return fail(sentence, expected, only);
+                    return fail(message, expected, request);
                 }
             }
             _ => {}

@@ -5,7 +5,9 @@ use raftlab_types::sorted::SortedMap;
 
 /// The snapshots of each server, in order: the last index of each, and whether the server took it itself.
 #[derive(Default)]
-pub struct SnapshotHistory(SortedMap<Server, Vec<(Index, bool)>>);
+pub struct SnapshotHistory {
+    by_server: SortedMap<Server, Vec<(Index, bool)>>,
+}
 
 impl SnapshotHistory {
     pub fn observe(&mut self, record: &Record) {
@@ -15,19 +17,21 @@ impl SnapshotHistory {
             _ => return,
         };
         if let Some(server) = record.server() {
-            self.0.get_or_default(server).push(snapshot);
+            self.by_server.get_or_default(server).push(snapshot);
         }
     }
 
     /// Returns whether a server takes snapshots regularly: its last two are its own.
     pub fn is_regular(&self, server: Server) -> bool {
-        self.0.get(&server).is_some_and(|all| matches!(all[..], [.., (_, true), (_, true)]))
+        self.by_server
+            .get(&server)
+            .is_some_and(|snapshots| matches!(snapshots[..], [.., (_, true), (_, true)]))
     }
 
     /// Describes a server's snapshots, as a sentence. `commit` is its commit index.
     pub fn describe(&self, server: Server, commit: Index) -> String {
-        let all = self.0.get(&server).map_or(&[][..], Vec::as_slice);
-        let history = match all {
+        let snapshots = self.by_server.get(&server).map_or(&[][..], Vec::as_slice);
+        let history = match snapshots {
             [] => "It has never taken a snapshot".to_owned(),
             [.., (index, false)] => {
                 format!("It has not taken a snapshot since it restored one up to entry {index}")
@@ -36,7 +40,7 @@ impl SnapshotHistory {
             [.., (before, _), (last, true)] => {
                 format!(
                     "It has taken {} snapshots, the last two up to entries {before} and {last}",
-                    all.len()
+                    snapshots.len()
                 )
             }
         };

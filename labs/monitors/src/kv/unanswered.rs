@@ -8,13 +8,15 @@ use tracecheck_judge::Witness;
 
 /// The operations that have not received a response yet.
 #[derive(Default)]
-pub struct Unanswered(SortedMap<Op, PendingOp>);
+pub struct Unanswered {
+    pending: SortedMap<Op, PendingOp>,
+}
 
 /// An operation whose client is still waiting for a response.
 #[derive(Default)]
 struct PendingOp {
     /// The servers that have received the operation but not responded, in order of arrival.
-    waits_at: Vec<(Server, Stamp)>,
+    waiting_at: Vec<(Server, Stamp)>,
     /// The log index at which each server executed it.
     executed: SortedMap<Server, Index>,
     /// The record in which the client received a response, unless it has sent the request again since.
@@ -24,30 +26,30 @@ struct PendingOp {
 impl Unanswered {
     pub fn observe(&mut self, record: &Record) {
         if let Event::Return { op, .. } = &record.event {
-            self.0.remove(op);
+            self.pending.remove(op);
             return;
         }
         let Some(server) = record.server() else {
             if let Event::KvRecv { op, .. } | Event::KvSend { op, .. } = &record.event
-                && let Some(asked) = self.0.get_mut(op)
+                && let Some(pending) = self.pending.get_mut(op)
             {
-                asked.response = matches!(record.event, Event::KvRecv { .. }).then_some(record.at);
+                pending.response = matches!(record.event, Event::KvRecv { .. }).then_some(record.at);
             }
             return;
         };
         match &record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => {
-                self.0.get_or_default(*op).waits_at.push((server, record.at));
+                self.pending.get_or_default(*op).waiting_at.push((server, record.at));
             }
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, op, .. } => {
-                let Some(asked) = self.0.get_mut(op) else { return };
-                if let Some(place) = asked.waits_at.iter().position(|(waits, _)| *waits == server) {
-                    asked.waits_at.remove(place);
+                let Some(pending) = self.pending.get_mut(op) else { return };
+                if let Some(index) = pending.waiting_at.iter().position(|(other, _)| *other == server) {
+                    pending.waiting_at.remove(index);
                 }
             }
             Event::Executed { op, index, .. } => {
-                if let Some(asked) = self.0.get_mut(op) {
-                    asked.executed.insert(server, *index);
+                if let Some(pending) = self.pending.get_mut(op) {
+                    pending.executed.insert(server, *index);
                 }
             }
             _ => {}
@@ -56,36 +58,42 @@ impl Unanswered {
 
     /// Describes the failure if all waiting clients have received a response, but neither return it nor retry.
     pub fn ignored_response(&self) -> Option<Expectation> {
-        let (op, asked) =
-            self.0.iter().next().filter(|_| self.0.values().all(|one| one.response.is_some()))?;
+        let (op, pending) = self
+            .pending
+            .iter()
+            .next()
+            .filter(|_| self.pending.values().all(|pending| pending.response.is_some()))?;
         Some(unmet(
             "the course's design",
             format!("The client of {op} has received a response, but has neither returned nor retried."),
             "It should return as soon as a server reports that the operation was executed.",
-            vec![Witness { at: asked.response?, note: "the response".to_owned() }],
+            vec![Witness { at: pending.response?, note: "the response".to_owned() }],
         ))
     }
 
     /// Describes the failure if a server has not responded to an operation. Blames the last server that received the
     /// operation, because the others are waiting for its reply.
     pub fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
-        let owes =
-            |(op, asked): &(Op, PendingOp)| Some((*op, *asked.waits_at.last()?, asked.executed.clone()));
-        let (op, (server, at), executed) = self.0.iter().find_map(owes)?;
-        let all = self.0.iter().len();
-        let others = if all > 1 {
-            format!(" Other operations without a response: {}.", all - 1)
+        let unanswered = |(op, pending): &(Op, PendingOp)| {
+            Some((*op, *pending.waiting_at.last()?, pending.executed.clone()))
+        };
+        let (op, (server, at), executed) = self.pending.iter().find_map(unanswered)?;
+        let count = self.pending.iter().len();
+        let others = if count > 1 {
+            format!(" Other operations without a response: {}.", count - 1)
         } else {
             String::new()
         };
-        let (known, should) = match executed.get(&server) {
+        let (progress, expected_action) = match executed.get(&server) {
             Some(index) => (format!("executed {op} as entry {index}"), "responded after executing it"),
             None => (format!("received {op}"), "executed or forwarded it, and responded"),
         };
         Some(unmet(
             "the course's design",
-            format!("{server} {known}, but did not respond within {within_ms} ms.{others}"),
-            format!("All servers are running and can reach each other: {server} should have {should}."),
+            format!("{server} {progress}, but did not respond within {within_ms} ms.{others}"),
+            format!(
+                "All servers are running and can reach each other: {server} should have {expected_action}."
+            ),
             vec![Witness { at, note: format!("{op}, not answered") }],
         ))
     }

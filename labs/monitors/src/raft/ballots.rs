@@ -7,7 +7,9 @@ use scenario::list;
 
 /// The latest attempt of each server that has received a reply.
 #[derive(Default)]
-pub struct Ballots(SortedMap<Server, Ballot>);
+pub struct Ballots {
+    by_candidate: SortedMap<Server, Ballot>,
+}
 
 #[derive(Default)]
 struct Ballot {
@@ -33,7 +35,7 @@ impl Ballots {
                 (candidate_server_id, false, term, Some(reason))
             }
             Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
-                self.0.remove(&server);
+                self.by_candidate.remove(&server);
                 return;
             }
             _ => return,
@@ -41,7 +43,7 @@ impl Ballots {
         if candidate == server {
             return;
         }
-        let ballot = self.0.get_or_default(candidate);
+        let ballot = self.by_candidate.get_or_default(candidate);
         (ballot.is_pre_vote, ballot.term, ballot.replied_ns) = (is_pre_vote, term, record.t_ns);
         match refusal {
             None => ballot.granted.push(server),
@@ -50,13 +52,13 @@ impl Ballots {
     }
 
     /// Describes the latest attempt by one of these servers, as a sentence.
-    pub fn describe_latest(&self, among: &[Server]) -> Option<String> {
-        let attempts = self.0.iter().filter(|(candidate, _)| among.contains(candidate));
+    pub fn describe_latest(&self, candidates: &[Server]) -> Option<String> {
+        let attempts = self.by_candidate.iter().filter(|(candidate, _)| candidates.contains(candidate));
         let (candidate, ballot) =
             attempts.max_by_key(|(_, ballot)| (ballot.term, ballot.granted.len(), ballot.replied_ns))?;
         let granted = (!ballot.granted.is_empty()).then(|| format!("{} granted it", list(&ballot.granted)));
-        let refused = ballot.refused.chunk_by(|one, next| one.1 == next.1).map(|same| {
-            let why = match same[0].1 {
+        let refused = ballot.refused.chunk_by(|previous, next| previous.1 == next.1).map(|group| {
+            let reason = match group[0].1 {
                 Some(RejectReason::HigherTerm) => "because of a higher term",
                 Some(RejectReason::OtherVote) => "because of a vote for another server",
                 Some(RejectReason::LogBehind) => "because of a more up-to-date log",
@@ -64,7 +66,7 @@ impl Ballots {
                 Some(RejectReason::NotVoter) => "for not being a voter",
                 None => "although no leader was known and the log was up to date",
             };
-            format!("{} refused {why}", list(&Vec::from_iter(same.iter().map(|(voter, _)| *voter))))
+            format!("{} refused {reason}", list(&Vec::from_iter(group.iter().map(|(voter, _)| *voter))))
         });
         let replies: Vec<String> = granted.into_iter().chain(refused).collect();
         let kind = if ballot.is_pre_vote { "pre-vote" } else { "vote" };

@@ -10,7 +10,9 @@ const MIN_REGRESSIONS: u64 = 5;
 
 /// The progress of snapshot transfers to all servers.
 #[derive(Default)]
-pub struct Chunks(SortedMap<Server, Incoming>);
+pub struct Chunks {
+    by_follower: SortedMap<Server, Incoming>,
+}
 
 /// The snapshot that a server is receiving.
 #[derive(Default)]
@@ -31,14 +33,14 @@ impl Chunks {
             Event::Recv {
                 kind: Kind::InstallRequest, says: Some(Says::Chunk { upto, offset, .. }), ..
             } => {
-                let incoming = self.0.get_or_default(server);
+                let incoming = self.by_follower.get_or_default(server);
                 if incoming.upto != upto {
                     *incoming = Incoming { upto, ..Incoming::default() };
                 }
                 incoming.restarts += u64::from(offset == 0 && incoming.received > 0);
             }
             Event::Send { kind: Kind::InstallReply, says: Some(Says::Received(bytes)), .. } => {
-                let incoming = self.0.get_or_default(server);
+                let incoming = self.by_follower.get_or_default(server);
                 incoming.regressions += u64::from(bytes < incoming.received);
                 incoming.received = bytes;
             }
@@ -48,12 +50,12 @@ impl Chunks {
 
     /// Returns whether the leader repeatedly starts over although this server has reported progress.
     pub fn is_restarted_by_leader(&self, server: Server) -> bool {
-        self.0.get(&server).is_some_and(|incoming| incoming.restarts >= MIN_REGRESSIONS)
+        self.by_follower.get(&server).is_some_and(|incoming| incoming.restarts >= MIN_REGRESSIONS)
     }
 
     /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there is one.
     pub fn forgotten_by(&self, server: Server) -> Option<Index> {
-        self.0
+        self.by_follower
             .get(&server)
             .filter(|incoming| incoming.regressions >= MIN_REGRESSIONS)
             .map(|incoming| incoming.upto)

@@ -56,8 +56,9 @@ pub struct Conduct {
     /// The number of voters; `None` if it can change.
     voters: Option<usize>,
     servers: SortedMap<Server, Duties>,
-    /// The last election timeout in nanoseconds, and how often in a row it has occurred.
-    timeout: (u64, u32),
+    last_timeout_ns: u64,
+    /// How often in a row that election timeout has occurred.
+    equal_timeouts: u32,
 }
 
 impl Conduct {
@@ -92,108 +93,24 @@ impl Conduct {
             duties.check_silence(server, before.role, now, voters)?;
         }
         if (before.term, before.role) != (state.term, state.role) {
-            (duties.allowed_reset, duties.probes) = (now, SortedMap::default());
+            duties.allowed_reset = now;
+            duties.probes = SortedMap::default();
         }
         match record.event {
             Event::CoordFail { .. } | Event::Proposal { .. } => duties.vote_requests = 0,
             Event::AppendEntry { to, prev_index: index @ 1.., .. } => {
-                let (last, steps) = duties.probes.get_or_insert_with(to, || (index, 0));
-                *steps = if index > *last { 0 } else { *steps + u32::from(index < *last) };
-                *last = index;
-                if *steps > MAX_STEPS_BACK {
-                    return Err(unmet(
-                        "§5.3",
-                        format!(
-                            "{server} has gone back {steps} times in a row to find where the log of {to} matches its own."
-                        ),
-                        "It should use the hint in a rejection to skip a whole term, or all that the follower lacks.",
-                        vec![now.witness("the latest attempt")],
-                    ));
-                }
+                duties.check_probe(server, to, index, now)?
             }
-            Event::Recv { kind, from, term, says, .. } => {
-                let fail = |source, sentence: String, expected: &str| {
-                    Err(unmet(source, sentence, expected, vec![now.witness("the message")]))
-                };
-                match kind {
-                    Kind::AppendRequest | Kind::InstallRequest if term >= before.term => {
-                        (duties.required_reset, duties.allowed_reset) =
-                            (Some((now, "it heard from its leader")), now);
-                        if state.role != Role::Follower || state.leader_id != Some(from) {
-                            let sentence = format!(
-                                "{server} received {} from {from}, the leader of term {term}, but does not follow {from}.",
-                                kind.phrase()
-                            );
-                            return fail(
-                                "§5.2",
-                                sentence,
-                                "It should become a follower, and remember who the leader is.",
-                            );
-                        }
-                    }
-                    Kind::PreVoteRequest
-                        if (before.term, before.voted_for) != (state.term, state.voted_for) =>
-                    {
-                        let sentence = format!(
-                            "A pre-vote request from {from} changed the term or the vote of {server}."
-                        );
-                        return fail(
-                            "thesis §9.6",
-                            sentence,
-                            "It should answer a pre-vote request without changing its state.",
-                        );
-                    }
-                    Kind::PreVoteReply if says == Some(Says::Granted(false)) && term > state.term => {
-                        let sentence = format!(
-                            "{from} refused a pre-vote in term {term}, but {server} stays in term {}.",
-                            state.term
-                        );
-                        return fail(
-                            "§5.1",
-                            sentence,
-                            "It should adopt the higher term. Otherwise it asks for an old term forever.",
-                        );
-                    }
-                    Kind::AppendReply | Kind::InstallReply => drop(duties.replies.insert(from, now)),
-                    Kind::VoteRequest
-                        if state.voted_for == Some(from)
-                            && (before.term, before.voted_for) != (state.term, state.voted_for) =>
-                    {
-                        duties.required_reset = Some((now, "it granted its vote"));
-                    }
-                    _ => {}
-                }
-                if kind == Kind::VoteRequest && state.voted_for == Some(from) || says == Some(Says::Successor)
-                {
-                    duties.allowed_reset = now;
-                }
-            }
+            Event::Recv { .. } => duties.check_message(server, &record.event, before, now)?,
             Event::PreVoteConfirm { candidate_server_id: candidate, .. } if state.role == Role::Leader => {
-                let sentence = format!("{server} is the leader, but granted {candidate} a pre-vote.");
-                return Err(unmet(
-                    "thesis §9.6",
-                    sentence,
-                    "It should refuse, because the leader is alive.",
-                    vec![now.witness("the pre-vote")],
-                ));
+                let message = format!("{server} is the leader, but granted {candidate} a pre-vote.");
+                let expected = "It should refuse, because the leader is alive.";
+                return Err(unmet("thesis §9.6", message, expected, vec![now.witness("the pre-vote")]));
             }
             Event::PreVoteRequest { .. } => {
                 let timeout = now.t_ns - duties.allowed_reset.t_ns;
-                duties.allowed_reset = now;
-                if let Some((reset, what)) = duties.required_reset.take() {
-                    let ms = now.ms_since(reset);
-                    if ms < MIN_TIMEOUT_MS {
-                        return Err(unmet(
-                            "§5.2",
-                            format!("{server} requested pre-votes only {ms} ms after {what}."),
-                            format!(
-                                "It should have restarted its election timer then, with at least {MIN_TIMEOUT_MS} ms."
-                            ),
-                            vec![reset.witness(what), now.witness("the timeout")],
-                        ));
-                    }
-                }
-                return self.count_timeout(timeout, now);
+                duties.check_timeout(server, now)?;
+                self.count_timeout(timeout, now)?;
             }
             _ => {}
         }
@@ -205,8 +122,9 @@ impl Conduct {
         if timeout == 0 {
             return Ok(());
         }
-        self.timeout = (timeout, if timeout == self.timeout.0 { self.timeout.1 + 1 } else { 1 });
-        if self.timeout.1 < MAX_EQUAL_TIMEOUTS {
+        self.equal_timeouts = if timeout == self.last_timeout_ns { self.equal_timeouts + 1 } else { 1 };
+        self.last_timeout_ns = timeout;
+        if self.equal_timeouts < MAX_EQUAL_TIMEOUTS {
             return Ok(());
         }
         Err(unmet(
@@ -222,6 +140,87 @@ impl Conduct {
 }
 
 impl Duties {
+    /// Checks that a leader does not search for the end of a follower's log one entry at a time.
+    fn check_probe(&mut self, server: Server, to: Server, index: Index, now: Moment) -> ScenarioResult {
+        let (last, steps) = self.probes.get_or_insert_with(to, || (index, 0));
+        *steps = if index > *last { 0 } else { *steps + u32::from(index < *last) };
+        *last = index;
+        if *steps <= MAX_STEPS_BACK {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.3",
+            format!(
+                "{server} has gone back {steps} times in a row to find where the log of {to} matches its own."
+            ),
+            "It should use the hint in a rejection to skip a whole term, or all that the follower lacks.",
+            vec![now.witness("the latest attempt")],
+        ))
+    }
+
+    /// Checks how a received message has changed the server's state, which was `before`.
+    fn check_message(&mut self, server: Server, event: &Event, before: State, now: Moment) -> ScenarioResult {
+        let Event::Recv { kind, from, term, says, .. } = *event else { return Ok(()) };
+        let state = self.state;
+        let has_vote_changed = (before.term, before.voted_for) != (state.term, state.voted_for);
+        let fail = |source, message: String, expected: &str| {
+            Err(unmet(source, message, expected, vec![now.witness("the message")]))
+        };
+        match kind {
+            Kind::AppendRequest | Kind::InstallRequest if term >= before.term => {
+                self.required_reset = Some((now, "it heard from its leader"));
+                self.allowed_reset = now;
+                if state.role != Role::Follower || state.leader_id != Some(from) {
+                    let message = format!(
+                        "{server} received {} from {from}, the leader of term {term}, but does not follow {from}.",
+                        kind.phrase()
+                    );
+                    let expected = "It should become a follower, and remember who the leader is.";
+                    return fail("§5.2", message, expected);
+                }
+            }
+            Kind::PreVoteRequest if has_vote_changed => {
+                let message =
+                    format!("A pre-vote request from {from} changed the term or the vote of {server}.");
+                let expected = "It should answer a pre-vote request without changing its state.";
+                return fail("thesis §9.6", message, expected);
+            }
+            Kind::PreVoteReply if says == Some(Says::Granted(false)) && term > state.term => {
+                let message = format!(
+                    "{from} refused a pre-vote in term {term}, but {server} stays in term {}.",
+                    state.term
+                );
+                let expected = "It should adopt the higher term. Otherwise it asks for an old term forever.";
+                return fail("§5.1", message, expected);
+            }
+            Kind::AppendReply | Kind::InstallReply => drop(self.replies.insert(from, now)),
+            Kind::VoteRequest if state.voted_for == Some(from) && has_vote_changed => {
+                self.required_reset = Some((now, "it granted its vote"));
+            }
+            _ => {}
+        }
+        if kind == Kind::VoteRequest && state.voted_for == Some(from) || says == Some(Says::Successor) {
+            self.allowed_reset = now;
+        }
+        Ok(())
+    }
+
+    /// Checks that the election timer has not fired too soon after the server had to restart it.
+    fn check_timeout(&mut self, server: Server, now: Moment) -> ScenarioResult {
+        self.allowed_reset = now;
+        let Some((reset, reason)) = self.required_reset.take() else { return Ok(()) };
+        let ms = now.ms_since(reset);
+        if ms >= MIN_TIMEOUT_MS {
+            return Ok(());
+        }
+        Err(unmet(
+            "§5.2",
+            format!("{server} requested pre-votes only {ms} ms after {reason}."),
+            format!("It should have restarted its election timer then, with at least {MIN_TIMEOUT_MS} ms."),
+            vec![reset.witness(reason), now.witness("the timeout")],
+        ))
+    }
+
     fn count_vote_request(&mut self, server: Server, now: Moment) -> ScenarioResult {
         self.vote_requests += 1;
         if self.vote_requests <= MAX_VOTE_REQUESTS {

@@ -29,10 +29,13 @@ impl Configurations {
     pub fn observe(&mut self, record: &Record) {
         match &record.event {
             Event::ConfigEntry { index, entry_term, voters, voters_outgoing, learners } => {
-                let (voters, learners, is_joint) =
-                    (voters.clone(), learners.clone(), !voters_outgoing.is_empty());
-                self.appended
-                    .insert((*index, *entry_term), Configuration { voters, learners, is_joint, at: None });
+                let configuration = Configuration {
+                    voters: voters.clone(),
+                    learners: learners.clone(),
+                    is_joint: !voters_outgoing.is_empty(),
+                    at: None,
+                };
+                self.appended.insert((*index, *entry_term), configuration);
             }
             Event::CoordCommit { index, entry_term, .. } if *index > self.commit_index => {
                 self.commit_index = *index;

@@ -35,15 +35,15 @@ impl Deliveries {
 
     /// Records which command a server says an entry has, when it accepts or delivers the command.
     pub fn record_entry(&mut self, server: Server, (index, term): (Index, Term), command: &[u8]) {
-        let known = self.entries.get_or_insert_with((index, term), || command.to_vec());
-        if known != command {
-            let sentence = format!(
+        let known_command = self.entries.get_or_insert_with((index, term), || command.to_vec());
+        if known_command != command {
+            let message = format!(
                 "According to {server}, entry {index} of term {term} is {}, but it was {} before.",
                 show(command),
-                show(known)
+                show(known_command)
             );
             let expected = "A proposal and a delivery should both name the index and the term of the command's own entry.";
-            self.first_error.get_or_insert(unmet("Figure 2", sentence, expected, Vec::new()));
+            self.first_error.get_or_insert(unmet("Figure 2", message, expected, Vec::new()));
         }
     }
 
@@ -52,32 +52,38 @@ impl Deliveries {
         self.services.insert(server, Service::default());
     }
 
-    /// Handles a command. Returns a snapshot for Raft after every `every` commands, or never if `every` is 0.
-    pub fn deliver_command(&mut self, server: Server, command: Vec<u8>, every: u64) -> Option<Vec<u8>> {
-        let place = self.history(server).len() + 1;
-        self.compare(server, place, &command);
+    /// Handles a command. Returns a snapshot for Raft after every `snapshot_interval` commands, or never if `snapshot_interval` is 0.
+    pub fn deliver_command(
+        &mut self,
+        server: Server,
+        command: Vec<u8>,
+        snapshot_interval: u64,
+    ) -> Option<Vec<u8>> {
+        let position = self.history(server).len() + 1;
+        self.compare(server, position, &command);
         let history = &mut self.services.get_or_default(server).history;
         history.push(command);
-        (every > 0 && (place as u64).is_multiple_of(every)).then(|| encode(history))
+        (snapshot_interval > 0 && (position as u64).is_multiple_of(snapshot_interval))
+            .then(|| encode(history))
     }
 
     /// Handles a snapshot.
     pub fn deliver_snapshot(&mut self, server: Server, data: &[u8]) {
         let history: Vec<Vec<u8>> = decode(data).unwrap_or_default();
-        for (place, command) in history.iter().enumerate() {
-            self.compare(server, place + 1, command);
+        for (index, command) in history.iter().enumerate() {
+            self.compare(server, index + 1, command);
         }
         self.services.insert(server, Service { history });
     }
 
-    fn compare(&mut self, server: Server, place: usize, command: &[u8]) {
-        let first = self.order.get(place - 1);
-        let wrong = if !self.proposed.contains_key(command) {
+    fn compare(&mut self, server: Server, position: usize, command: &[u8]) {
+        let first = self.order.get(position - 1);
+        let message = if !self.proposed.contains_key(command) {
             format!("{server} received the command {}, which no client had proposed.", show(command))
         } else if first.is_some_and(|first| first != command) {
             let first = first.map(|first| show(first)).unwrap_or_default();
             format!(
-                "{server} received {} as command {place}, but another server received {first} at that position.",
+                "{server} received {} as command {position}, but another server received {first} at that position.",
                 show(command)
             )
         } else {
@@ -88,7 +94,7 @@ impl Deliveries {
         };
         let expected =
             "All servers should receive the same commands in the same order (State Machine Safety).";
-        self.first_error.get_or_insert(unmet("Figure 3", wrong, expected, Vec::new()).losing_data());
+        self.first_error.get_or_insert(unmet("Figure 3", message, expected, Vec::new()).losing_data());
     }
 
     /// Returns an error if a delivery was incorrect.
@@ -97,13 +103,13 @@ impl Deliveries {
     }
 
     /// Checks that no command with the prefix `name` was delivered to any server.
-    pub fn check_never_delivered(&self, name: &str, why: &str) -> Result<(), Expectation> {
+    pub fn check_never_delivered(&self, name: &str, reason: &str) -> Result<(), Expectation> {
         self.check()?;
         match self.order.iter().find(|command| command.starts_with(name.as_bytes())) {
             None => Ok(()),
             Some(command) => Err(unmet(
                 "§5.3",
-                format!("{} was delivered even though {why}.", show(command)),
+                format!("{} was delivered even though {reason}.", show(command)),
                 "A command should be delivered only after it has been replicated to a quorum.",
                 Vec::new(),
             )
@@ -117,10 +123,10 @@ impl Deliveries {
     }
 
     /// Returns how many of these servers have received the command.
-    pub fn count(&self, command: &[u8], among: &[Server]) -> usize {
-        let has =
+    pub fn count(&self, command: &[u8], servers: &[Server]) -> usize {
+        let has_delivered =
             |server: &&Server| self.history(**server).iter().rev().any(|delivered| delivered == command);
-        among.iter().filter(has).count()
+        servers.iter().filter(has_delivered).count()
     }
 
     /// Returns all commands that were delivered to any server, in order.

@@ -16,7 +16,7 @@ pub struct Heartbeats {
     /// For each server, the sender and time of the last AppendEntries message received.
     received: SortedMap<Server, (Server, u64)>,
     /// For each leader, the time of the last reply from each other server.
-    answers: SortedMap<Server, SortedMap<Server, u64>>,
+    replies: SortedMap<Server, SortedMap<Server, u64>>,
     /// The last election timeout of each server.
     timeouts: SortedMap<Server, Timeout>,
     /// For each server, the last peer that granted it a pre-vote despite having a live leader, and that leader.
@@ -28,7 +28,7 @@ pub struct Heartbeats {
 struct Timeout {
     at: u64,
     leader: Server,
-    heard: u64,
+    received_ns: u64,
     sent: u64,
 }
 
@@ -42,12 +42,12 @@ impl Heartbeats {
                 self.received.insert(server, (from, record.t_ns));
             }
             Event::Recv { kind: Kind::AppendReply, from, .. } => {
-                self.answers.get_or_default(server).insert(from, record.t_ns);
+                self.replies.get_or_default(server).insert(from, record.t_ns);
             }
             Event::CoordFail { .. } => {
-                let Some(&(leader, heard)) = self.received.get(&server) else { return };
+                let Some(&(leader, received_ns)) = self.received.get(&server) else { return };
                 let sent = self.sent.get(&(leader, server)).map_or(0, |(_, sent)| *sent);
-                self.timeouts.insert(server, Timeout { at: record.t_ns, leader, heard, sent });
+                self.timeouts.insert(server, Timeout { at: record.t_ns, leader, received_ns, sent });
             }
             Event::PreVoteConfirm { candidate_server_id, .. } => {
                 let leader = record.state.and_then(|state| state.leader_id);
@@ -71,8 +71,8 @@ impl Heartbeats {
 
     /// Returns the servers that have replied to the leader since `since_ns`.
     pub fn responders_since(&self, leader: Server, since_ns: u64) -> Vec<Server> {
-        let answers = self.answers.get(&leader).into_iter().flat_map(SortedMap::iter);
-        answers.filter(|(_, at)| *at >= since_ns).map(|(from, _)| *from).collect()
+        let replies = self.replies.get(&leader).into_iter().flat_map(SortedMap::iter);
+        replies.filter(|(_, at)| *at >= since_ns).map(|(from, _)| *from).collect()
     }
 
     /// Returns how many milliseconds the server had gone without hearing from `leader` at its last election timeout,
@@ -80,8 +80,8 @@ impl Heartbeats {
     /// messages.
     pub fn silence_ms(&self, server: Server, leader: Server, now_ns: u64, within_ms: u64) -> Option<u64> {
         let timeout = self.timeouts.get(&server).filter(|timeout| timeout.leader == leader)?;
-        let lost = timeout.sent > timeout.heard + MAX_DELAY_NS;
-        (now_ns - timeout.at <= within_ms * 1_000_000 && !lost)
-            .then(|| (timeout.at - timeout.heard) / 1_000_000)
+        let is_lost = timeout.sent > timeout.received_ns + MAX_DELAY_NS;
+        (now_ns - timeout.at <= within_ms * 1_000_000 && !is_lost)
+            .then(|| (timeout.at - timeout.received_ns) / 1_000_000)
     }
 }

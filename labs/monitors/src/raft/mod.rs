@@ -70,9 +70,9 @@ impl Tally {
                 self.timeouts.borrow_mut().get_or_default(server).push(record.t_ns);
             }
             Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
-                let (now, most) = requests.get_or_default(server);
-                *now += 1;
-                *most = (*most).max(*now);
+                let (count, max_count) = requests.get_or_default(server);
+                *count += 1;
+                *max_count = (*max_count).max(*count);
             }
             Event::Send { kind: Kind::InstallRequest, to, says, .. } => {
                 self.installs.set(self.installs.get() + 1);
@@ -93,11 +93,11 @@ impl Tally {
                     let first = sent.get_or_insert_with((to, term), || Index::MAX);
                     *first = prev_index.saturating_add(1).min(*first);
                 }
-                let (with, without) = self.appends.get();
+                let (with_entries, without_entries) = self.appends.get();
                 self.appends.set(match (entries.is_empty(), prev_index) {
-                    (false, _) => (with + 1, without),
-                    (true, 0) => (with, without),
-                    (true, _) => (with, without + 1),
+                    (false, _) => (with_entries + 1, without_entries),
+                    (true, 0) => (with_entries, without_entries),
+                    (true, _) => (with_entries, without_entries + 1),
                 });
             }
             _ => {}

@@ -78,10 +78,10 @@ impl Rejections {
 
     /// Returns a leader's link for this incarnation and term. Unsent messages from earlier incarnations or terms are
     /// discarded, because they will never be sent.
-    fn link(&mut self, leader: Server, to: Server, of: (u32, Term)) -> &mut Link {
+    fn link(&mut self, leader: Server, to: Server, epoch: (u32, Term)) -> &mut Link {
         let link = self.links.get_or_default((leader, to));
-        if link.epoch < of {
-            *link = Link { epoch: of, guesses: std::mem::take(&mut link.guesses), ..Link::default() };
+        if link.epoch < epoch {
+            *link = Link { epoch, guesses: std::mem::take(&mut link.guesses), ..Link::default() };
         }
         link
     }
