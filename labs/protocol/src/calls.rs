@@ -59,7 +59,9 @@ where
     type Resp = Response;
 
     async fn call(&self, _: Context, request: Request) -> Result<Response, RpcError> {
-        let (recorder, to, method) = (&self.recorder, Node::from(self.to), method_name(&request));
+        let recorder = &self.recorder;
+        let to = Node::from(self.to);
+        let method = method_name(&request);
         let event = Event::RpcSend { to, method: method.clone(), is_reply: false, text: summarize(&request) };
         let sent = recorder.record(event, None, None);
         let mut failure =
@@ -72,12 +74,8 @@ where
             let reply =
                 tokio::time::timeout(CALL_TIMEOUT, call).await.or(Err(RpcError::DeadlineExceeded))??;
             let response: Response = decode(&reply.body).map_err(invalid)?;
-            let event = Event::RpcRecv {
-                from: to,
-                method: method.clone(),
-                is_reply: true,
-                text: summarize(&response),
-            };
+            let text = summarize(&response);
+            let event = Event::RpcRecv { from: to, method: method.clone(), is_reply: true, text };
             recorder.record(event, None, reply.stamp);
             Ok(response)
         };
@@ -124,10 +122,12 @@ where
         &self,
         packet: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
-        let (service, recorder) = (self.service.clone(), self.recorder.clone());
+        let service = self.service.clone();
+        let recorder = self.recorder.clone();
         Box::pin(async move {
             let (request, span): (S::Req, Option<Stamp>) = decode(&packet.body).map_err(invalid)?;
-            let (from, method) = (packet.from, method_name(&request));
+            let from = packet.from;
+            let method = method_name(&request);
             let event =
                 Event::RpcRecv { from, method: method.clone(), is_reply: false, text: summarize(&request) };
             recorder.record(event, None, packet.stamp);
@@ -154,7 +154,7 @@ fn summarize(message: &dyn Debug) -> String {
     // Formatting stops at the limit, so a large message costs no more than a small one.
     let mut limited = Limited(String::new());
     let is_complete = write!(limited, "{message:?}").is_ok();
-    let text = limited.0.trim_start_matches(|letter| !matches!(letter, '(' | '{'));
+    let text = limited.0.trim_start_matches(|character| !matches!(character, '(' | '{'));
     let text = text.get(1..text.len().saturating_sub(usize::from(is_complete))).unwrap_or_default().trim();
     if is_complete && text.chars().count() <= MAX_MESSAGE_CHARS {
         return text.to_owned();

@@ -51,10 +51,10 @@ pub fn install_subscriber() {
     let _ = tracing::subscriber::set_global_default(Recording);
 }
 
-/// Runs `act`, and writes this thread's events to the recorder that `source` returns at that moment.
-pub fn record_with<T>(source: impl Fn() -> Option<Recorder> + 'static, act: impl FnOnce() -> T) -> T {
+/// Runs `action`, and writes this thread's events to the recorder that `source` returns at that moment.
+pub fn record_with<T>(source: impl Fn() -> Option<Recorder> + 'static, action: impl FnOnce() -> T) -> T {
     STATE.with_borrow_mut(|state| state.source = Some(Rc::new(source)));
-    let result = act();
+    let result = action();
     drop(STATE.take());
     result
 }
@@ -81,15 +81,16 @@ fn recorder() -> Option<Recorder> {
 /// Returns the innermost span of this node. If a guard is held across an `await`, other nodes' spans are entered too.
 fn innermost(node: Node) -> Option<Id> {
     STATE.with_borrow(|state| {
-        let is_own = |id: &&u64| {
-            state.spans.get(id).and_then(|span| span.recorder.as_ref()).is_some_and(|own| own.node() == node)
+        let belongs_to_node = |id: &&u64| {
+            let recorder = state.spans.get(id).and_then(|span| span.recorder.as_ref());
+            recorder.is_some_and(|recorder| recorder.node() == node)
         };
-        state.entered.iter().rev().find(is_own).map(|id| Id::from_u64(*id))
+        state.entered.iter().rev().find(belongs_to_node).map(|id| Id::from_u64(*id))
     })
 }
 
-fn with_span<T>(id: &Id, act: impl FnOnce(&mut OpenSpan) -> T) -> Option<T> {
-    STATE.try_with(|state| state.borrow_mut().spans.get_mut(&id.into_u64()).map(act)).ok()?
+fn with_span<T>(id: &Id, action: impl FnOnce(&mut OpenSpan) -> T) -> Option<T> {
+    STATE.try_with(|state| state.borrow_mut().spans.get_mut(&id.into_u64()).map(action)).ok()?
 }
 
 /// Returns the first record of the current span.
@@ -130,19 +131,18 @@ impl Subscriber for Recording {
     }
 
     fn new_span(&self, attributes: &Attributes<'_>) -> Id {
-        let (metadata, recorder) = (attributes.metadata(), recorder());
+        let metadata = attributes.metadata();
+        let recorder = recorder();
         let contextual = || innermost(recorder.as_ref()?.node());
         let parent = if attributes.is_contextual() { contextual() } else { attributes.parent().cloned() };
         let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
-        let ((parent, mut fields), mut own) = (parent.unwrap_or_default(), Fields::new());
-        attributes.record(&mut Collect(&mut own));
-        fields.extend(own.clone());
+        let (parent, mut fields) = parent.unwrap_or_default();
+        let mut new_fields = Fields::new();
+        attributes.record(&mut Collect(&mut new_fields));
+        fields.extend(new_fields.clone());
         let start = recorder.as_ref().filter(|_| metadata.target() != module_path!()).map(|recorder| {
-            recorder.record(
-                Event::SpanStart { name: metadata.name().to_owned(), fields: own, parent },
-                None,
-                None,
-            )
+            let event = Event::SpanStart { name: metadata.name().to_owned(), fields: new_fields, parent };
+            recorder.record(event, None, None)
         });
         STATE.with_borrow_mut(|state| {
             state.last_id += 1;

@@ -154,7 +154,8 @@ struct TcpWire {
 
 impl Wire for TcpWire {
     fn call(&self, packet: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
-        let (link, service) = (self.link.clone(), self.service.to_owned());
+        let link = self.link.clone();
+        let service = self.service.to_owned();
         Box::pin(async move {
             let link = link.ok_or_else(|| not_found("the server has no address".to_owned()))?;
             Ok(link

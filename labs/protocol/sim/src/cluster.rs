@@ -43,12 +43,8 @@ struct Launcher {
 impl Launcher {
     fn node(&self, id: schema::Node) -> Node {
         let host = self.sim.start(id);
-        Node::start(
-            host.clone(),
-            host.disk(),
-            Rc::new(SimNetwork { sim: self.sim.clone(), id }),
-            self.servers,
-        )
+        let network = Rc::new(SimNetwork { sim: self.sim.clone(), id });
+        Node::start(host.clone(), host.disk(), network, self.servers)
     }
 
     fn start(&self, server: Server) {
@@ -90,13 +86,8 @@ impl Cluster {
             restart: Some(Box::new(move |server| restarter.start(server))),
             repeats: true,
         };
-        let cluster = Cluster {
-            adversary: Adversary::new(&sim, target),
-            sim,
-            launcher,
-            clients: Rc::default(),
-            histories,
-        };
+        let adversary = Adversary::new(&sim, target);
+        let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), histories };
         cluster.servers().into_iter().for_each(|server| cluster.restart(server));
         cluster
     }

@@ -63,11 +63,8 @@ type Configuration<M> = (M, BTreeMap<usize, <M as Model>::Output>);
 
 impl<M: Model> History<M> {
     pub(crate) fn new(initial: M, recorder: Rc<dyn Fn() -> Recorder>) -> History<M> {
-        History {
-            initial,
-            log: Rc::new(RefCell::new(Log { operations: Vec::new(), responses: Vec::new() })),
-            recorder,
-        }
+        let log = Log { operations: Vec::new(), responses: Vec::new() };
+        History { initial, log: Rc::new(RefCell::new(log)), recorder }
     }
 
     /// Runs `operation`, which performs `call`. If it never returns, its outcome is unknown.
@@ -79,7 +76,8 @@ impl<M: Model> History<M> {
         let recorder = (self.recorder)();
         let log =
             |name| recorder.record(Event::Logged { name, fields: Fields::new(), span: None }, None, None);
-        let (index, text) = (self.log.borrow().operations.len(), format!("{call:?}"));
+        let index = self.log.borrow().operations.len();
+        let text = format!("{call:?}");
         let invoked = log(format!("invokes {text}"));
         self.log.borrow_mut().operations.push(Operation { call, invoked, outcome: Outcome::Unknown });
         let outcome = operation.await;
@@ -98,28 +96,32 @@ impl<M: Model> History<M> {
     pub(crate) fn judge(&self) -> Result<usize, Violation> {
         let Log { operations, responses } = &*self.log.borrow();
         let mut configurations: BTreeSet<Configuration<M>> = [(self.initial.clone(), BTreeMap::new())].into();
-        let (mut open, mut invoked, mut steps, mut explained) = (BTreeSet::new(), 0, 0, Vec::new());
+        let mut pending = BTreeSet::new();
+        let mut invoked = 0;
+        let mut steps = 0;
+        let mut linearized = Vec::new();
         for &(index, count, at) in responses {
-            open.extend((invoked..count).filter(|index| operations[*index].outcome != Outcome::Failed));
+            pending.extend((invoked..count).filter(|index| operations[*index].outcome != Outcome::Failed));
             invoked = count;
-            let Operation { call, outcome: Outcome::Done(output), invoked: began } = &operations[index]
+            let Operation { call, outcome: Outcome::Done(output), invoked: invoked_at } = &operations[index]
             else {
                 continue;
             };
-            let (mut seen, mut possible) = (configurations.clone(), BTreeSet::new());
+            let mut seen = configurations.clone();
+            let mut possible_results = BTreeSet::new();
             let mut queue: Vec<_> = std::mem::take(&mut configurations).into_iter().collect();
             while let Some((state, mut results)) = queue.pop() {
                 if let Some(result) = results.remove(&index) {
                     configurations.extend((result == *output).then_some((state, results)));
-                    possible.insert(result);
+                    possible_results.insert(result);
                     continue;
                 }
-                for &next in open.iter().filter(|next| !results.contains_key(next)) {
+                for &next in pending.iter().filter(|next| !results.contains_key(next)) {
                     let mut after = (state.clone(), results.clone());
                     after.1.insert(next, after.0.apply(&operations[next].call));
                     // An operation without a response matters only if it changes the state.
-                    let matters = after.0 != state || operations[next].outcome != Outcome::Unknown;
-                    queue.extend((matters && seen.insert(after.clone())).then_some(after));
+                    let is_relevant = after.0 != state || operations[next].outcome != Outcome::Unknown;
+                    queue.extend((is_relevant && seen.insert(after.clone())).then_some(after));
                     steps += 1;
                 }
                 if steps > MAX_STEPS {
@@ -130,24 +132,24 @@ impl<M: Model> History<M> {
                 }
             }
             if configurations.is_empty() {
-                let mut shown: Vec<String> =
-                    possible.iter().take(MAX_SHOWN).map(|result| format!("{result:?}")).collect();
-                shown.extend((possible.len() > MAX_SHOWN).then(|| "…".to_owned()));
+                let mut results: Vec<String> =
+                    possible_results.iter().take(MAX_SHOWN).map(|result| format!("{result:?}")).collect();
+                results.extend((possible_results.len() > MAX_SHOWN).then(|| "…".to_owned()));
                 let violation = Violation::new(format!(
                     "{}'s {call:?} returned {output:?}, but in every valid order of the operations it returns {}.",
                     at.node,
-                    shown.join(" or ")
+                    results.join(" or ")
                 ));
                 let concurrent =
-                    open.iter().filter(|other| **other != index).map(|other| operations[*other].invoked);
+                    pending.iter().filter(|other| **other != index).map(|other| operations[*other].invoked);
                 let context =
-                    explained.into_iter().rev().take(MAX_SHOWN).chain(concurrent.rev().take(MAX_SHOWN));
+                    linearized.into_iter().rev().take(MAX_SHOWN).chain(concurrent.rev().take(MAX_SHOWN));
                 let violation = context.fold(violation, |violation, at| violation.shown_at(at, ""));
-                return Err(violation.shown_at(*began, "").shown_at(at, "no order explains this"));
+                return Err(violation.shown_at(*invoked_at, "").shown_at(at, "no order explains this"));
             }
-            open.remove(&index);
-            explained.push(at);
+            pending.remove(&index);
+            linearized.push(at);
         }
-        Ok(explained.len())
+        Ok(linearized.len())
     }
 }

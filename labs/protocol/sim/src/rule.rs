@@ -87,14 +87,14 @@ pub struct Rule {
 #[derive(Clone, Copy, Debug)]
 pub struct RuleBuilder {
     name: &'static str,
-    sentence: &'static str,
+    description: &'static str,
     key: &'static [&'static str],
 }
 
 impl Rule {
     /// Begins a rule with a short name, and a sentence that reports show.
-    pub fn named(name: &'static str, sentence: &'static str) -> RuleBuilder {
-        RuleBuilder { name, sentence, key: &[] }
+    pub fn named(name: &'static str, description: &'static str) -> RuleBuilder {
+        RuleBuilder { name, description, key: &[] }
     }
 
     /// Returns the number of cases that the rule checked, or the first violation together with related events.
@@ -129,17 +129,19 @@ impl RuleBuilder {
 
     /// `later` occurs only after `earlier`, in happened-before order: the node must be able to know of it.
     pub fn only_after(self, later: impl Into<Pattern>, earlier: impl Into<Pattern>) -> Rule {
-        let (later, earlier) = (later.into(), earlier.into());
+        let later = later.into();
+        let earlier = earlier.into();
         self.build(format!("It needs an event {later}."), move |trace| {
-            let (events, causes) = (later.select(trace, self.key)?, earlier.group(trace, self.key)?);
+            let events = later.select(trace, self.key)?;
+            let causes = earlier.group(trace, self.key)?;
             for (key, event) in &events {
                 if !causes.get(key).into_iter().flatten().any(|cause| trace.happened_before(cause, event)) {
-                    let happened = self.describe(event, &later);
-                    let sentence = match self.key.contains(&"node") {
-                        true => format!("{happened} before it had recorded {earlier}."),
-                        false => format!("{happened} before it could know of any {earlier}."),
+                    let description = self.describe(event, &later);
+                    let message = match self.key.contains(&"node") {
+                        true => format!("{description} before it had recorded {earlier}."),
+                        false => format!("{description} before it could know of any {earlier}."),
                     };
-                    return Err(Violation::new(sentence).shown_by(event, "too early"));
+                    return Err(Violation::new(message).shown_by(event, "too early"));
                 }
             }
             Ok(events.len())
@@ -153,10 +155,11 @@ impl RuleBuilder {
             let mut seen = BTreeMap::new();
             for (key, event) in pattern.select(trace, self.key)? {
                 if let Some(first) = seen.insert(key, event) {
-                    let who = if first.node == event.node { "it".to_owned() } else { first.node.to_string() };
-                    let sentence =
-                        format!("{}, although {who} had done so before.", self.describe(event, &pattern));
-                    return Err(Violation::new(sentence)
+                    let subject =
+                        if first.node == event.node { "it".to_owned() } else { first.node.to_string() };
+                    let message =
+                        format!("{}, although {subject} had done so before.", self.describe(event, &pattern));
+                    return Err(Violation::new(message)
                         .shown_by(first, "the first time")
                         .shown_by(event, "again"));
                 }
@@ -166,15 +169,17 @@ impl RuleBuilder {
     }
 
     /// The two events do not both occur.
-    pub fn never_both(self, one: impl Into<Pattern>, other: impl Into<Pattern>) -> Rule {
-        let (one, other) = (one.into(), other.into());
-        self.build(format!("It needs both an event {one} and an event {other}."), move |trace| {
-            let (events, others) = (one.select(trace, self.key)?, other.group(trace, self.key)?);
+    pub fn never_both(self, first: impl Into<Pattern>, second: impl Into<Pattern>) -> Rule {
+        let first = first.into();
+        let second = second.into();
+        self.build(format!("It needs both an event {first} and an event {second}."), move |trace| {
+            let events = first.select(trace, self.key)?;
+            let others = second.group(trace, self.key)?;
             for (key, event) in &events {
                 if let Some(conflict) = others.get(key).and_then(|others| others.first()) {
-                    let sentence =
-                        format!("{}, but {} recorded {other}.", self.describe(event, &one), conflict.node);
-                    return Err(Violation::new(sentence)
+                    let message =
+                        format!("{}, but {} recorded {second}.", self.describe(event, &first), conflict.node);
+                    return Err(Violation::new(message)
                         .shown_by(event, "one outcome")
                         .shown_by(conflict, "the other"));
                 }
@@ -197,20 +202,22 @@ impl RuleBuilder {
 
     fn liveness(self, trigger: Pattern, result: Pattern, is_everywhere: bool) -> Rule {
         self.build(format!("It needs an event {trigger}."), move |trace| {
-            let (events, results) = (trigger.select(trace, self.key)?, result.group(trace, self.key)?);
+            let events = trigger.select(trace, self.key)?;
+            let results = result.group(trace, self.key)?;
             for (key, event) in events.iter().filter(|_| trace.is_complete) {
                 let nodes: Vec<Node> =
                     results.get(key).into_iter().flatten().map(|result| result.node).collect();
-                let who = match trace.servers.iter().find(|server| !nodes.contains(&(**server).into())) {
+                let subject = match trace.servers.iter().find(|server| !nodes.contains(&(**server).into())) {
                     Some(server) if is_everywhere => format!("{server} never"),
                     _ if !nodes.is_empty() => continue,
                     _ if self.key.contains(&"node") => "never".to_owned(),
                     _ => "no node".to_owned(),
                 };
-                let happened = self.describe(event, &trigger);
-                let sentence =
-                    format!("{happened}, but {who} recorded {result}, even after the faults had ended.");
-                return Err(Violation::new(sentence).shown_by(event, format!("{result} should follow")));
+                let description = self.describe(event, &trigger);
+                let message = format!(
+                    "{description}, but {subject} recorded {result}, even after the faults had ended."
+                );
+                return Err(Violation::new(message).shown_by(event, format!("{result} should follow")));
             }
             Ok(if trace.is_complete { events.len() } else { 0 })
         })
@@ -224,22 +231,20 @@ impl RuleBuilder {
         self.build("Its function returned 0.".to_owned(), check)
     }
 
-    /// `needs` explains why the rule may have had nothing to check.
+    /// `requirement` explains why the rule may have had nothing to check.
     fn build(
         self,
-        needs: String,
+        requirement: String,
         check: impl Fn(&Trace<'_>) -> Result<usize, Violation> + Send + Sync + 'static,
     ) -> Rule {
-        Rule {
-            info: RuleInfo::custom(self.name, self.sentence, needs.leak()),
-            key: self.key,
-            check: Box::new(check),
-        }
+        let info = RuleInfo::custom(self.name, self.description, requirement.leak());
+        Rule { info, key: self.key, check: Box::new(check) }
     }
 
     /// Returns `s2 recorded "Voted" for txn=7`.
     fn describe(&self, event: &Event, pattern: &Pattern) -> String {
-        let (mut key, fields) = (event.fields.clone(), without_node(self.key));
+        let mut key = event.fields.clone();
+        let fields = without_node(self.key);
         key.retain(|field, _| fields.contains(&field.as_str()));
         let key = if key.is_empty() { String::new() } else { format!(" for {}", format_fields(&key)) };
         format!("{} recorded {pattern}{key}", event.node)

@@ -23,7 +23,7 @@ static LINEARIZABILITY: RuleInfo = RuleInfo::custom(
 /// A scenario: a story that runs with many seeds. When it ends, so do all faults.
 pub struct Test {
     name: &'static str,
-    sentence: &'static str,
+    description: &'static str,
     servers: u8,
     points: u32,
     optional: &'static [&'static str],
@@ -32,18 +32,12 @@ pub struct Test {
 
 impl Test {
     /// Creates a test with three servers. Its name is the part, a number and a topic, such as `broadcast_01_faults`.
-    pub fn new<F>(name: &'static str, sentence: &'static str, story: fn(Cluster) -> F) -> Test
+    pub fn new<F>(name: &'static str, description: &'static str, story: fn(Cluster) -> F) -> Test
     where
         F: Future<Output = ()> + 'static,
     {
-        Test {
-            name,
-            sentence,
-            servers: 3,
-            points: 0,
-            optional: &[],
-            story: Box::new(move |cluster| Box::pin(story(cluster))),
-        }
+        let story = Box::new(move |cluster| Box::pin(story(cluster)) as _);
+        Test { name, description, servers: 3, points: 0, optional: &[], story }
     }
 
     /// Sets the number of servers.
@@ -66,13 +60,13 @@ impl Test {
 
     fn scenario(&self, rules: &[Rule]) -> Scenario {
         let is_number =
-            |index: &usize| self.name[index + 1..].starts_with(|letter: char| letter.is_ascii_digit());
+            |index: &usize| self.name[index + 1..].starts_with(|character: char| character.is_ascii_digit());
         let end = self.name.match_indices('_').map(|(index, _)| index).find(is_number);
         let required = rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional.contains(id));
         Scenario {
             name: self.name,
             part: &self.name[..end.unwrap_or(self.name.len())],
-            sentence: self.sentence,
+            sentence: self.description,
             source: "tests/labs",
             points: self.points,
             rules: required.collect::<Vec<_>>().leak(),
@@ -105,10 +99,8 @@ pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
     }
     protocol::install_subscriber();
     let suite = SUITE.get_or_init(|| Suite { start, rules, tests });
-    scenario::main(
-        &suite.tests.iter().map(|test| test.scenario(&suite.rules)).collect::<Vec<_>>(),
-        Vec::new(),
-    )
+    let scenarios: Vec<_> = suite.tests.iter().map(|test| test.scenario(&suite.rules)).collect();
+    scenario::main(&scenarios, Vec::new())
 }
 
 fn run(seed: u64) -> Run {
@@ -116,8 +108,10 @@ fn run(seed: u64) -> Run {
     let test = suite.tests.iter().find(|test| Some(test.name) == scenario::running());
     let test = test.expect("the harness runs one of the suite's tests");
     let header = protocol::header(RunId { name: test.name.to_owned(), seed }, test.servers);
-    let (histories, world) = (Histories::default(), Rc::new(RefCell::new(None::<Sim>)));
-    let (shared_histories, shared_world) = (histories.clone(), world.clone());
+    let histories = Histories::default();
+    let world = Rc::new(RefCell::new(None::<Sim>));
+    let shared_histories = histories.clone();
+    let shared_world = world.clone();
     let story = async move |sim: Sim| {
         shared_world.replace(Some(sim.clone()));
         let cluster = Cluster::start(sim, test.servers, suite.start, shared_histories);
@@ -132,8 +126,9 @@ fn run(seed: u64) -> Run {
     let trace = Trace::new(&run.records, &run.header.servers, is_complete);
     let mut results: Vec<_> = suite.rules.iter().map(|rule| (&rule.info, rule.judge(&trace))).collect();
     results.extend(histories.borrow().iter().map(|judge| {
-        let nothing = || Violation::undecided("no operation in the history returned a result.".to_owned());
-        (&LINEARIZABILITY, judge().and_then(|count| if count > 0 { Ok(count) } else { Err(nothing()) }))
+        let empty_history =
+            || Violation::undecided("no operation in the history returned a result.".to_owned());
+        (&LINEARIZABILITY, judge().and_then(|count| if count > 0 { Ok(count) } else { Err(empty_history()) }))
     }));
     for (rule, result) in results {
         let verdict = verdict(&run, rule, result);
@@ -147,14 +142,14 @@ fn verdict(run: &Run, rule: &'static RuleInfo, result: Result<usize, Violation>)
     match result {
         Ok(0) => Verdict::Vacuous,
         Ok(count) => Verdict::Pass(count as u64),
-        Err(Violation { sentence, is_undecided: true, .. }) => {
-            Verdict::Unknown(tracecheck::escape_control(&sentence))
+        Err(Violation { message, is_undecided: true, .. }) => {
+            Verdict::Unknown(tracecheck::escape_control(&message))
         }
-        Err(Violation { sentence, mut witnesses, .. }) => {
+        Err(Violation { message, mut witnesses, .. }) => {
             witnesses
                 .sort_by_cached_key(|witness| run.records.iter().position(|record| record.at == witness.at));
             witnesses.iter_mut().for_each(|witness| witness.note = tracecheck::escape_control(&witness.note));
-            let sentence = tracecheck::escape_control(&sentence);
+            let sentence = tracecheck::escape_control(&message);
             Verdict::Fail(tracecheck::Violation {
                 rule,
                 sentence,

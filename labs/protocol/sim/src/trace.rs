@@ -56,7 +56,8 @@ pub struct Trace<'a> {
 
 impl<'a> Trace<'a> {
     pub(crate) fn new(records: &'a [Record], servers: &'a [Server], is_complete: bool) -> Trace<'a> {
-        let (mut order, mut events) = (Order::new(), Vec::new());
+        let mut order = Order::new();
+        let mut events = Vec::new();
         let mut spans: BTreeMap<Stamp, Fields> = BTreeMap::new();
         for Record { at, cause, event, .. } in records {
             order.admit(*at, *cause);
@@ -93,15 +94,15 @@ impl<'a> Trace<'a> {
 /// What a rule found: one sentence, and the events that prove it.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    pub(crate) sentence: String,
+    pub(crate) message: String,
     pub(crate) witnesses: Vec<Witness>,
     pub(crate) is_undecided: bool,
 }
 
 impl Violation {
     /// Creates a violation from a sentence that says what happened.
-    pub fn new(sentence: impl Into<String>) -> Violation {
-        Violation { sentence: sentence.into(), witnesses: Vec::new(), is_undecided: false }
+    pub fn new(message: impl Into<String>) -> Violation {
+        Violation { message: message.into(), witnesses: Vec::new(), is_undecided: false }
     }
 
     /// Adds an event that proves it.
@@ -115,7 +116,7 @@ impl Violation {
         self
     }
 
-    pub(crate) fn undecided(sentence: String) -> Violation {
-        Violation { is_undecided: true, ..Violation::new(sentence) }
+    pub(crate) fn undecided(message: String) -> Violation {
+        Violation { is_undecided: true, ..Violation::new(message) }
     }
 }
