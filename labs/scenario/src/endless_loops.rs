@@ -19,13 +19,15 @@ pub(crate) fn is_any_known() -> bool {
 }
 
 /// Returns whether code that was stopped in these functions counts as an infinite loop. It does if the run had the full
-/// CPU limit (`whole`), if no looping function is known yet, or if one of these functions is already known to loop. If
+/// CPU limit (`had_full_limits`), if no looping function is known yet, or if one of these functions is already known to loop. If
 /// so, all of these functions are recorded as looping.
-pub(crate) fn is_endless(functions: Vec<String>, whole: bool) -> bool {
-    let mut known = looping_functions();
-    let counts = whole || known.is_empty() || functions.iter().any(|function| known.contains(function));
-    if counts {
-        known.extend(functions);
+pub(crate) fn is_endless(functions: Vec<String>, had_full_limits: bool) -> bool {
+    let mut known_functions = looping_functions();
+    let is_endless = had_full_limits
+        || known_functions.is_empty()
+        || functions.iter().any(|function| known_functions.contains(function));
+    if is_endless {
+        known_functions.extend(functions);
     }
-    counts
+    is_endless
 }

@@ -34,14 +34,15 @@ const STORY_EVENTS: usize = 13;
 
 /// Returns the shard that the failure is about, if there is one.
 pub(crate) fn shard(run: &Run, failure: &Failure) -> Option<Shard> {
-    shard_of_failure(&run.records, failure.witnesses()?, failure.sentence())
+    shard_of_failure(&run.records, failure.witnesses()?, failure.message())
 }
 
 /// Renders the story of that shard.
 pub(crate) fn story(run: &Run, failure: &Failure, width: usize) -> Option<String> {
-    let (shard, witnesses) = (shard(run, failure)?, failure.witnesses()?);
+    let shard = shard(run, failure)?;
+    let witnesses = failure.witnesses()?;
     let printed = prints(&run.records).rev().take(MAX_PRINTS);
-    let printed: Vec<Stamp> = printed.map(|place| run.records[place].at).collect();
+    let printed: Vec<Stamp> = printed.map(|index| run.records[index].at).collect();
     let mut story = Story::new(shard, witnesses).including(printed);
     run.records.iter().for_each(|record| story.push(record));
     Some(story.render(width, STORY_EVENTS))
@@ -49,66 +50,67 @@ pub(crate) fn story(run: &Run, failure: &Failure, width: usize) -> Option<String
 
 /// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing to show.
 pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
-    let (mut chosen, witnesses) = match focus {
+    let (mut selected, witnesses) = match focus {
         Focus::Nothing => return String::new(),
         Focus::Witnesses(witnesses) => (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..])),
         Focus::LastChanges(witnesses) => {
-            let (mut chosen, witnesses_left) = last_changes(run, witnesses)
+            let (mut selected, remaining) = last_changes(run, witnesses)
                 .unwrap_or_else(|| (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..])));
             if witnesses.is_empty() {
-                chosen.extend(unanswered(&run.records));
+                selected.extend(unanswered(&run.records));
             }
-            (chosen, witnesses_left)
+            (selected, remaining)
         }
         Focus::LastEvents(node) => (last_events(&run.records, *node), Cow::Borrowed(&[][..])),
     };
-    chosen.extend(prints(&run.records).rev().take(MAX_PRINTS));
-    let mut text = draw(run, &chosen, &witnesses, width);
+    selected.extend(prints(&run.records).rev().take(MAX_PRINTS));
+    let mut text = draw(run, &selected, &witnesses, width);
     // If the table is too long, drop the earliest rows that are not witnesses.
-    let is_witness = |place: &usize| witnesses.iter().any(|witness| witness.at == run.records[*place].at);
+    let is_witness = |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
     while text.lines().count() > MAX_LINES
-        && let Some(first) = chosen.iter().copied().find(|place| !is_witness(place))
+        && let Some(first) = selected.iter().copied().find(|index| !is_witness(index))
     {
-        chosen.remove(&first);
-        text = draw(run, &chosen, &witnesses, width);
+        selected.remove(&first);
+        text = draw(run, &selected, &witnesses, width);
     }
     text
 }
 
 /// Returns the witnesses, the sends that caused them, and the rows before them on the same nodes.
 fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
-    let noted = witnesses.iter().filter(|witness| !witness.note.is_empty());
-    let shown = positions(records, noted.map(|witness| witness.at));
-    if shown.is_empty() {
+    let annotated = witnesses.iter().filter(|witness| !witness.note.is_empty());
+    let witness_indexes = positions(records, annotated.map(|witness| witness.at));
+    if witness_indexes.is_empty() {
         return last_events(records, None);
     }
-    let causes = shown.values().filter_map(|place| records[*place].cause);
-    let mut chosen: BTreeSet<usize> = positions(records, causes).values().copied().collect();
-    chosen.extend(positions(records, witnesses.iter().map(|witness| witness.at)).values());
-    chosen.extend(restarts(records, &shown));
+    let causes = witness_indexes.values().filter_map(|index| records[*index].cause);
+    let mut selected: BTreeSet<usize> = positions(records, causes).values().copied().collect();
+    selected.extend(positions(records, witnesses.iter().map(|witness| witness.at)).values());
+    selected.extend(restarts(records, &witness_indexes));
     // The last witness matters most, so its context is added first.
-    let each = (CONTEXT_ROWS / shown.len()).max(1);
+    let rows_per_witness = (CONTEXT_ROWS / witness_indexes.len()).max(1);
     // If the rule has chosen the context, the other rows are mostly about other operations.
-    let mut room = if witnesses.iter().any(|witness| witness.note.is_empty()) { 2 } else { CONTEXT_ROWS };
-    for place in shown.values().copied().collect::<BTreeSet<_>>().into_iter().rev() {
-        let node = records[place].at.node;
-        let is_context = |place: &usize| {
-            records[*place].at.node == node
-                && !matches!(records[*place].event, Event::SpanEnd { .. } | Event::Published { .. })
+    let mut rows_left =
+        if witnesses.iter().any(|witness| witness.note.is_empty()) { 2 } else { CONTEXT_ROWS };
+    for index in witness_indexes.values().copied().collect::<BTreeSet<_>>().into_iter().rev() {
+        let node = records[index].at.node;
+        let is_context = |index: &usize| {
+            records[*index].at.node == node
+                && !matches!(records[*index].event, Event::SpanEnd { .. } | Event::Published { .. })
         };
-        let before = (0..place).rev().filter(is_context).take(each.min(room));
-        let fresh: Vec<usize> = before.filter(|place| !chosen.contains(place)).collect();
-        room -= fresh.len();
-        chosen.extend(fresh);
+        let before = (0..index).rev().filter(is_context).take(rows_per_witness.min(rows_left));
+        let new_rows: Vec<usize> = before.filter(|index| !selected.contains(index)).collect();
+        rows_left -= new_rows.len();
+        selected.extend(new_rows);
     }
-    chosen
+    selected
 }
 
 /// Returns the first restart after each witness in a user's protocol, with its crash. Many bugs need one.
 fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize> {
-    let restart = |(at, place): (&Stamp, &usize)| {
+    let restart = |(at, index): (&Stamp, &usize)| {
         let is_start = |record: &Record| record.at.node == at.node && record.event == Event::NodeStart {};
-        let start = place + records[*place..].iter().position(is_start)?;
+        let start = index + records[*index..].iter().position(is_start)?;
         let is_crash = |record: &Record| matches!(record.event, Event::Crash { server_id } if at.node == server_id.into());
         Some([records[..start].iter().rposition(is_crash)?, start])
     };
@@ -123,77 +125,79 @@ fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize
 /// witness that is merely its server's last record is omitted.
 fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usize>, Cow<'a, [Witness]>)> {
     let records = &run.records;
-    let shown = positions(records, witnesses.iter().map(|witness| witness.at));
-    let nodes: BTreeSet<Node> = shown.keys().map(|at| at.node).collect();
-    let since = run.virtual_ns.saturating_sub(MAX_AGE_NS);
-    let recent = (0..records.len()).rev().take_while(|place| records[*place].t_ns >= since);
+    let witness_indexes = positions(records, witnesses.iter().map(|witness| witness.at));
+    let nodes: BTreeSet<Node> = witness_indexes.keys().map(|at| at.node).collect();
+    let since_ns = run.virtual_ns.saturating_sub(MAX_AGE_NS);
+    let recent = (0..records.len()).rev().take_while(|index| records[*index].t_ns >= since_ns);
     // In runs with clients, their requests matter more than the log.
-    let served = records.iter().any(|record| matches!(record.event, Event::Invoke { .. }));
+    let has_clients = records.iter().any(|record| matches!(record.event, Event::Invoke { .. }));
     let mut columns: BTreeSet<Node> = BTreeSet::new();
-    let mut fits = |place: &usize| {
-        let node = records[*place].at.node;
-        let client = |node: &Node| matches!(node, Node::Client(_));
-        let wanted = nodes.is_empty() || nodes.contains(&node) || client(&node);
-        if !wanted || !is_change(records, *place, served) {
+    let mut try_add_column = |index: &usize| {
+        let node = records[*index].at.node;
+        let is_client = |node: &Node| matches!(node, Node::Client(_));
+        let is_relevant = nodes.is_empty() || nodes.contains(&node) || is_client(&node);
+        if !is_relevant || !is_change(records, *index, has_clients) {
             return false;
         }
         // Clients get at most half of the columns, so that the servers fit.
-        let clients = columns.iter().filter(|node| client(node)).count();
-        let has_room = columns.len() < MAX_COLUMNS && !(client(&node) && clients >= MAX_COLUMNS / 2);
+        let clients = columns.iter().filter(|node| is_client(node)).count();
+        let has_room = columns.len() < MAX_COLUMNS && !(is_client(&node) && clients >= MAX_COLUMNS / 2);
         columns.contains(&node) || has_room && columns.insert(node)
     };
-    let mut chosen: BTreeSet<usize> = recent.filter(|place| fits(place)).take(LAST_CHANGES).collect();
-    if chosen.is_empty() {
+    let mut selected: BTreeSet<usize> =
+        recent.filter(|index| try_add_column(index)).take(LAST_CHANGES).collect();
+    if selected.is_empty() {
         return None;
     }
     let is_last = |at: Stamp| {
-        !records.iter().rev().take_while(|record| record.at != at).any(|one| one.at.node == at.node)
+        !records.iter().rev().take_while(|record| record.at != at).any(|other| other.at.node == at.node)
     };
-    let matters = |witness: &&Witness| !run.header.scripted.is_empty() || !is_last(witness.at);
-    let kept: Vec<Witness> = witnesses.iter().filter(matters).cloned().collect();
-    for place in kept.iter().filter_map(|witness| shown.get(&witness.at)) {
-        let before = (0..=*place).rev().filter(|one| records[*one].at.node == records[*place].at.node);
-        chosen.extend(before.take(ROWS_BEFORE + 1));
+    let is_relevant = |witness: &&Witness| !run.header.scripted.is_empty() || !is_last(witness.at);
+    let relevant_witnesses: Vec<Witness> = witnesses.iter().filter(is_relevant).cloned().collect();
+    for index in relevant_witnesses.iter().filter_map(|witness| witness_indexes.get(&witness.at)) {
+        let before = (0..=*index).rev().filter(|other| records[*other].at.node == records[*index].at.node);
+        selected.extend(before.take(ROWS_BEFORE + 1));
     }
-    Some((chosen, Cow::Owned(kept)))
+    Some((selected, Cow::Owned(relevant_witnesses)))
 }
 
 /// Returns the last operations that were never answered.
 fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
     let mut returned = BTreeSet::new();
-    let mut asked = Vec::new();
-    for (place, record) in records.iter().enumerate().rev() {
+    let mut pending = Vec::new();
+    for (index, record) in records.iter().enumerate().rev() {
         match &record.event {
             Event::Return { op, .. } => drop(returned.insert(*op)),
-            Event::Invoke { op, .. } if !returned.contains(op) => asked.push(place),
+            Event::Invoke { op, .. } if !returned.contains(op) => pending.push(index),
             _ => {}
         }
     }
-    asked.into_iter().take(MAX_UNANSWERED)
+    pending.into_iter().take(MAX_UNANSWERED)
 }
 
-/// Returns whether this record shows an actual or attempted role change, or a log change. If the run `served` clients,
+/// Returns whether this record shows an actual or attempted role change, or a log change. If the run `has_clients` clients,
 /// request progress counts instead of log changes.
-fn is_change(records: &[Record], place: usize, served: bool) -> bool {
-    let record = &records[place];
-    let mut step = records[place + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
-    let mut is_last_of_step =
-        |is: fn(&Event) -> bool| !step.any(|next| next.at.node == record.at.node && is(&next.event));
+fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
+    let record = &records[index];
+    let mut step = records[index + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
+    let mut is_last_of_step = |predicate: fn(&Event) -> bool| {
+        !step.any(|next| next.at.node == record.at.node && predicate(&next.event))
+    };
     match &record.event {
         // A candidacy implies the preceding timeout, and the last commit of a step implies the earlier ones.
         Event::CoordFail { .. } => {
             is_last_of_step(|next| matches!(next, Event::PreVoteRequest { .. } | Event::Proposal { .. }))
         }
         Event::CoordCommit { .. } | Event::ServerCommit { .. } => {
-            !served
+            !has_clients
                 && is_last_of_step(|next| {
                     matches!(next, Event::CoordCommit { .. } | Event::ServerCommit { .. })
                 })
         }
         Event::VoteConfirm { server_id, candidate_server_id, .. } => server_id != candidate_server_id,
-        Event::AppendEntry { entries, .. } => !served && !entries.is_empty(),
-        Event::LogWrite { from, .. } => !served && *from > 0,
-        Event::AppendReject { .. } => !served,
+        Event::AppendEntry { entries, .. } => !has_clients && !entries.is_empty(),
+        Event::LogWrite { from, .. } => !has_clients && *from > 0,
+        Event::AppendReject { .. } => !has_clients,
         Event::PreVoteRequest { .. }
         | Event::Proposal { .. }
         | Event::CoordElected { .. }
@@ -209,28 +213,28 @@ fn is_change(records: &[Record], place: usize, served: bool) -> bool {
 
 /// Returns the positions of the lines that the code printed.
 pub(crate) fn prints(records: &[Record]) -> impl DoubleEndedIterator<Item = usize> {
-    (0..records.len()).filter(|place| matches!(records[*place].event, Event::Printed { .. }))
+    (0..records.len()).filter(|index| matches!(records[*index].event, Event::Printed { .. }))
 }
 
 /// Returns the last events, restricted to `node` if it is given.
 fn last_events(records: &[Record], node: Option<Node>) -> BTreeSet<usize> {
-    let wanted = |place: &usize| {
-        let record = &records[*place];
+    let is_relevant = |index: &usize| {
+        let record = &records[*index];
         !matches!(record.event, Event::RunEnd { .. } | Event::Printed { .. })
             && node.is_none_or(|node| record.at.node == node)
     };
-    (0..records.len()).rev().filter(wanted).take(LAST_EVENTS).collect()
+    (0..records.len()).rev().filter(is_relevant).take(LAST_EVENTS).collect()
 }
 
 /// Returns the positions of the records with these stamps.
 fn positions(records: &[Record], stamps: impl Iterator<Item = Stamp>) -> BTreeMap<Stamp, usize> {
-    let wanted: BTreeSet<Stamp> = stamps.collect();
-    let found = records.iter().enumerate().filter(|(_, record)| wanted.contains(&record.at));
-    found.map(|(place, record)| (record.at, place)).collect()
+    let stamps: BTreeSet<Stamp> = stamps.collect();
+    let matches = records.iter().enumerate().filter(|(_, record)| stamps.contains(&record.at));
+    matches.map(|(index, record)| (record.at, index)).collect()
 }
 
-fn draw(run: &Run, chosen: &BTreeSet<usize>, witnesses: &[Witness], width: usize) -> String {
-    let records: Vec<&Record> = chosen.iter().map(|place| &run.records[*place]).collect();
+fn draw(run: &Run, selected: &BTreeSet<usize>, witnesses: &[Witness], width: usize) -> String {
+    let records: Vec<&Record> = selected.iter().map(|index| &run.records[*index]).collect();
     let mut notes: BTreeMap<Stamp, String> = BTreeMap::new();
     // A witness without a note is only context.
     for Witness { at, note } in witnesses.iter().filter(|witness| !witness.note.is_empty()) {
@@ -242,7 +246,7 @@ fn draw(run: &Run, chosen: &BTreeSet<usize>, witnesses: &[Witness], width: usize
     let mut out = if records.is_empty() { String::new() } else { columns(&records, &options) };
     // A witness's record may be missing from the run.
     for Witness { at, note } in
-        witnesses.iter().filter(|one| records.iter().all(|record| record.at != one.at))
+        witnesses.iter().filter(|witness| records.iter().all(|record| record.at != witness.at))
     {
         out.push_str(&format!("{at}: {note}\n"));
     }

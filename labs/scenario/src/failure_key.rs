@@ -4,31 +4,31 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 
 /// Returns the key for a failure: the rule's ID (with a suffix unless the rule was violated), the location of a panic,
-/// or the failure's sentence as masked by [`from_sentence`].
+/// or the failure's sentence as masked by [`from_message`].
 pub(crate) fn from_failure(failure: &Failure) -> String {
-    match (failure.kind, failure.rule, failure.place()) {
+    match (failure.kind, failure.rule, failure.location()) {
         (CauseKind::Rule, Some(rule), _) => rule.to_owned(),
         (CauseKind::Undecided, Some(rule), _) => format!("{rule} undecided"),
         (CauseKind::Missed, Some(rule), _) => format!("{rule} not exercised"),
-        (CauseKind::Panic, _, Some(place)) => format!("panic at {place}"),
+        (CauseKind::Panic, _, Some(location)) => format!("panic at {location}"),
         // Function names may contain numbers.
-        (CauseKind::NotImplemented, ..) => failure.sentence().to_owned(),
-        _ => from_sentence(failure.sentence()),
+        (CauseKind::NotImplemented, ..) => failure.message().to_owned(),
+        _ => from_message(failure.message()),
     }
 }
 
 /// Returns the sentence with `#` in place of every number, and with a single server in place of a list of servers.
-pub(crate) fn from_sentence(sentence: &str) -> String {
-    let masked = mask_numbers(sentence);
+pub(crate) fn from_message(message: &str) -> String {
+    let masked = mask_numbers(message);
     let mut out: Vec<&str> = Vec::new();
     for word in masked.split(' ') {
         if is_id(word) {
-            let listed = match &out[..] {
+            let is_in_list = match &out[..] {
                 [.., first, "and"] => is_id(first),
                 [.., first] => is_id(first) && first.ends_with(','),
                 [] => false,
             };
-            if listed {
+            if is_in_list {
                 let last = if out.last() == Some(&"and") { out.len() - 2 } else { out.len() - 1 };
                 out.truncate(last);
             }
@@ -45,8 +45,8 @@ fn is_id(word: &str) -> bool {
 
 fn mask_numbers(text: &str) -> String {
     let mut out = String::new();
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '0'..='9' if out.ends_with('#') => {}
             '0'..='9' => out.push('#'),
             other => out.push(other),

@@ -32,7 +32,8 @@ fn to_line(guarantee: Guarantee) -> GuaranteeLine {
         (hash_order, "the random iteration order of HashMap"),
         (threads, "threads and blocking calls"),
     ];
-    let missing: Vec<&str> = parts.iter().filter(|(holds, _)| !holds).map(|(_, what)| *what).collect();
+    let missing: Vec<&str> =
+        parts.iter().filter(|(is_protected, _)| !is_protected).map(|(_, hazard)| *hazard).collect();
     let sentence = if missing.is_empty() {
         "The same seed always produces the same run, regardless of what the code calls.".to_owned()
     } else {

@@ -72,8 +72,8 @@ pub(crate) fn has_full_limits() -> bool {
 
 /// Marks this thread's run as having made no progress, regardless of how it ends.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub(crate) fn give_up(sentence: String) {
-    GIVE_UP_REASON.set(Some(sentence));
+pub(crate) fn give_up(reason: String) {
+    GIVE_UP_REASON.set(Some(reason));
 }
 
 /// Returns whether runs are protected from nondeterminism. `RAFTLAB_UNPROTECTED` disables the protection, to
@@ -113,30 +113,31 @@ pub(crate) fn guard_run(
     guard(GuardOptions { name, seed: Some(seed), memory: MAX_MEMORY, full_limits }, run, |run| run)
 }
 
-/// Calls `act` on a dedicated thread. If the thread gets stuck and its run was saved, `from_saved` converts that run
+/// Calls `action` on a dedicated thread. If the thread gets stuck and its run was saved, `from_saved` converts that run
 /// into the result.
 pub(crate) fn guard<T: Send + 'static>(
-    work: GuardOptions,
-    act: impl FnOnce() -> T + Send + 'static,
+    options: GuardOptions,
+    action: impl FnOnce() -> T + Send + 'static,
     from_saved: fn(Run) -> T,
 ) -> Result<T, GuardError> {
-    let GuardOptions { name, seed, full_limits, .. } = work;
-    let (to, from) = mpsc::channel();
+    let GuardOptions { name, seed, full_limits, .. } = options;
+    let (sender, receiver) = mpsc::channel();
     let turns = Arc::new(AtomicU64::new(0));
-    let (handle, monitor) = start(work, to.clone(), turns.clone(), act, from_saved)
-        .map_err(|why| GuardError::KitPanic(format!("cannot start a thread: {why}")))?;
-    let give_up = move |sentence| {
+    let (handle, monitor) = start(options, sender.clone(), turns.clone(), action, from_saved)
+        .map_err(|error| GuardError::KitPanic(format!("cannot start a thread: {error}")))?;
+    let give_up = move |reason| {
         // If the receiver is gone, the result arrived at the same moment.
         let _ =
-            to.send(ThreadResult { result: Err(GuardError::NoProgress(sentence)), thread_is_stuck: true });
+            sender.send(ThreadResult { result: Err(GuardError::NoProgress(reason)), thread_is_stuck: true });
     };
     let give_up = Box::new(give_up);
-    let watched = watchdog::watch(watchdog::WatchedRun { name, seed, full_limits, turns, monitor, give_up });
-    let ThreadResult { result, thread_is_stuck } = from.recv().unwrap_or_else(|_| ThreadResult {
+    let watch_guard =
+        watchdog::watch(watchdog::WatchedRun { name, seed, full_limits, turns, monitor, give_up });
+    let ThreadResult { result, thread_is_stuck } = receiver.recv().unwrap_or_else(|_| ThreadResult {
         result: Err(GuardError::KitPanic("the run's thread ended without a result".to_owned())),
         thread_is_stuck: false,
     });
-    drop(watched);
+    drop(watch_guard);
     if !thread_is_stuck {
         // The run's destructors must finish before the next run starts.
         let _ = handle.join();
@@ -146,60 +147,60 @@ pub(crate) fn guard<T: Send + 'static>(
 
 fn start<T: Send + 'static>(
     GuardOptions { name, seed, memory, full_limits }: GuardOptions,
-    to: Sender<ThreadResult<T>>,
+    sender: Sender<ThreadResult<T>>,
     turns: Arc<AtomicU64>,
-    act: impl FnOnce() -> T + Send + 'static,
+    action: impl FnOnce() -> T + Send + 'static,
     from_saved: fn(Run) -> T,
 ) -> std::io::Result<(std::thread::JoinHandle<()>, Option<ThreadMonitor>)> {
-    let (started, monitor) = mpsc::channel();
+    let (monitor_sender, monitor) = mpsc::channel();
     let limits = Limits { memory, lock_wait: watchdog::lock_wait() };
     let seed = seed.unwrap_or(0);
     let thread = std::thread::Builder::new().name(format!("{RUN_THREAD_PREFIX}{name} {seed}"));
     let budget = labrpc_sim::Budget::new();
     // The receiver may have abandoned this thread, so failed sends are ignored.
     let handle = thread.spawn(move || {
-        let _ = started.send(ThreadMonitor::for_current_thread());
+        let _ = monitor_sender.send(ThreadMonitor::for_current_thread());
         labrpc_sim::count_turns(Some(turns));
         budget.use_here();
         FULL_LIMITS.set(full_limits);
-        let stuck = to.clone();
+        let stuck_sender = sender.clone();
         STUCK_REPORTER.set(Some(Box::new(move |saved| {
-            let _ = stuck.send(ThreadResult { result: saved.map(from_saved), thread_is_stuck: true });
+            let _ = stuck_sender.send(ThreadResult { result: saved.map(from_saved), thread_is_stuck: true });
         })));
-        let protected = is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
+        let protection = is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
         // The first use of the budget generates hash map keys.
         labrpc_interpose::hide_first_hash(|| labrpc_sim::with_budget(|| ()));
-        let result = panics::catch(act);
-        let result = GIVE_UP_REASON.take().map_or(result, |sentence| Err(GuardError::NoProgress(sentence)));
-        drop(protected);
+        let result = panics::catch(action);
+        let result = GIVE_UP_REASON.take().map_or(result, |reason| Err(GuardError::NoProgress(reason)));
+        drop(protection);
         labrpc_sim::count_turns(None);
         clear_rescue();
         STUCK_REPORTER.set(None);
-        let _ = to.send(ThreadResult { result, thread_is_stuck: false });
+        let _ = sender.send(ThreadResult { result, thread_is_stuck: false });
     })?;
     Ok((handle, monitor.recv().ok().flatten()))
 }
 
 /// Called on a stuck thread before it is parked forever.
-fn on_stuck(why: Stuck, backtrace: Backtrace) {
+fn on_stuck(reason: Stuck, backtrace: Backtrace) {
     STUCK_BYTES.fetch_add(labrpc_interpose::allocated().max(MIN_STUCK_MEMORY), Ordering::Relaxed);
-    if why == Stuck::Loop
+    if reason == Stuck::Loop
         && !endless_loops::is_endless(labrpc_sim::find_functions(&backtrace), FULL_LIMITS.get())
     {
-        if let Some(answer) = STUCK_REPORTER.take() {
-            answer(Err(GuardError::NoProgress("A single turn used too much CPU time".to_owned())));
+        if let Some(report) = STUCK_REPORTER.take() {
+            report(Err(GuardError::NoProgress("A single turn used too much CPU time".to_owned())));
         }
         return;
     }
-    let place = labrpc_sim::find_location(&backtrace);
-    let stuck = StuckThread { why, turn: labrpc_sim::current_turn(), place };
+    let location = labrpc_sim::find_location(&backtrace);
+    let stuck = StuckThread { reason, turn: labrpc_sim::current_turn(), location };
     // The thread may be stuck inside the kit's own code, in which case any data borrowed there cannot be saved.
     let saved = panics::catch(|| RESCUE.take().and_then(|rescue| rescue())).ok().flatten();
     let result = match saved {
         Some(run) => Ok(Run { ending: Ending::Stuck(stuck), ..run }),
         None => Err(GuardError::Stuck(stuck)),
     };
-    if let Some(answer) = STUCK_REPORTER.take() {
-        answer(result);
+    if let Some(report) = STUCK_REPORTER.take() {
+        report(result);
     }
 }

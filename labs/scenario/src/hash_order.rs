@@ -24,35 +24,39 @@ pub(crate) fn replacements() -> Vec<String> {
     if guarantee::line().hash_order {
         return Vec::new();
     }
-    let here = std::env::current_dir().unwrap_or_default();
-    let Some(root) = here.ancestors().find(|folder| folder.join(STUDENT_FILES).is_file()) else {
+    let current_dir = std::env::current_dir().unwrap_or_default();
+    let Some(root) = current_dir.ancestors().find(|folder| folder.join(STUDENT_FILES).is_file()) else {
         return Vec::new();
     };
     let list = fs::read_to_string(root.join(STUDENT_FILES)).unwrap_or_default();
-    let (mut seen, mut found) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut lines = Vec::new();
     for file in list.split('"').filter(|word| word.ends_with(".rs")) {
         if !seen.contains(&file) {
             seen.push(file);
-            found.extend(uses(root, file));
+            lines.extend(replacements_in(root, file));
         }
     }
-    if found.len() > MAX_LINES {
-        let more = found.drain(MAX_LINES..).count();
-        found.push(format!("and {more} more"));
+    if lines.len() > MAX_LINES {
+        let omitted = lines.drain(MAX_LINES..).count();
+        lines.push(format!("and {omitted} more"));
     }
-    found
+    lines
 }
 
-fn uses(root: &Path, file: &str) -> Vec<String> {
+fn replacements_in(root: &Path, file: &str) -> Vec<String> {
     let source = fs::read(root.join(file)).unwrap_or_default();
-    let mut found = Vec::new();
+    let mut lines = Vec::new();
     for (number, line) in (1..).zip(String::from_utf8_lossy(&source).lines()) {
         let code = line.split("//").next().unwrap_or(line);
         for (old, new) in REPLACEMENTS {
-            if code.split(|letter: char| !letter.is_alphanumeric() && letter != '_').any(|word| word == old) {
-                found.push(format!("{file}:{number}: replace {old} with {new}"));
+            if code
+                .split(|character: char| !character.is_alphanumeric() && character != '_')
+                .any(|word| word == old)
+            {
+                lines.push(format!("{file}:{number}: replace {old} with {new}"));
             }
         }
     }
-    found
+    lines
 }

@@ -40,8 +40,8 @@ impl Failure {
     }
 
     /// Returns the sentence that says what happened.
-    pub(crate) fn sentence(&self) -> &str {
-        self.lines.first().map_or("", |(_, sentence)| sentence)
+    pub(crate) fn message(&self) -> &str {
+        self.lines.first().map_or("", |(_, message)| message)
     }
 
     /// Returns the records that show the failure, if it is of a kind that has any.
@@ -53,16 +53,16 @@ impl Failure {
     }
 
     /// Returns the source location if this failure is a panic.
-    pub(crate) fn place(&self) -> Option<&str> {
-        self.lines.iter().find(|(label, _)| *label == "location").map(|(_, place)| place.as_str())
+    pub(crate) fn location(&self) -> Option<&str> {
+        self.lines.iter().find(|(label, _)| *label == "location").map(|(_, location)| location.as_str())
     }
 
     /// Returns the failure for a run that passed but behaved differently when it was repeated with the same seed.
     pub(crate) fn not_reproducible() -> Failure {
-        let happened = "The run passed, but a second run with the same seed behaved differently.";
-        let should = "The same seed should always give the same run. Otherwise a failure cannot be \
+        let message = "The run passed, but a second run with the same seed behaved differently.";
+        let expected = "The same seed should always give the same run. Otherwise a failure cannot be \
             replayed.";
-        let lines = vec![("happened", happened.to_owned()), ("should", should.to_owned())];
+        let lines = vec![("happened", message.to_owned()), ("should", expected.to_owned())];
         Failure::new(CauseKind::NotReproducible, lines, Focus::Nothing)
     }
 }
@@ -75,23 +75,22 @@ pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
         Ending::Violation(violation) => from_violation(violation),
         Ending::Expectation(expectation) => from_expectation(expectation),
         Ending::Aborted(abort) => from_abort(abort),
-        Ending::Stuck(stuck) => Failure::new(
-            CauseKind::Stuck,
-            vec![("happened", stuck.sentence()), ("instead", stuck.remedy().to_owned())],
-            Focus::LastEvents(stuck.turn.map(|(node, _)| node)),
-        ),
-        Ending::ProcessLost { turn, how } => from_lost_process(*turn, how),
+        Ending::Stuck(stuck) => {
+            let lines = vec![("happened", stuck.message()), ("instead", stuck.remedy().to_owned())];
+            Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(stuck.turn.map(|(node, _)| node)))
+        }
+        Ending::ProcessLost { turn, how: description } => from_lost_process(*turn, description),
     })
 }
 
 fn from_expectation(expectation: &Expectation) -> Failure {
     let expected = &expectation.expected;
     // Some expectations say what should have happened; others state a fact that makes the outcome wrong.
-    let asks =
+    let is_requirement =
         ["should ", "must ", "had to ", "At most ", "At least "].iter().any(|word| expected.contains(word));
     let mut lines = vec![
         ("happened", expectation.sentence.clone()),
-        (if asks { "should" } else { "but" }, with_citation(expected, &expectation.source)),
+        (if is_requirement { "should" } else { "but" }, with_citation(expected, &expectation.source)),
     ];
     lines.extend(expectation.line.as_ref().map(|line| ("script", line.to_string())));
     let failure =
@@ -100,82 +99,80 @@ fn from_expectation(expectation: &Expectation) -> Failure {
 }
 
 fn from_abort(abort: &Abort) -> Failure {
-    let lines = |label, sentence: &str, should: &str| {
-        vec![(label, sentence.to_owned()), ("should", should.to_owned())]
+    let failure = |kind, label, message: &str, expected: &str, focus| {
+        Failure::new(kind, vec![(label, message.to_owned()), ("should", expected.to_owned())], focus)
     };
     match abort {
-        Abort::NotImplemented(stub) => Failure::new(
-            CauseKind::NotImplemented,
-            vec![("missing", format!("{} ({})", stub.what, stub.place))],
-            Focus::Nothing,
-        ),
-        Abort::Panic { node, t_ns, message, place } => from_panic(*node, *t_ns, message, place),
-        Abort::Misused { node, t_ns, what, place } => from_misuse(*node, *t_ns, *what, place.as_deref()),
-        Abort::Deadlock(sentence) => {
-            let should = "At least one server should always have a running timer or a message in flight.";
-            let lines = lines("deadlock", sentence, should);
-            Failure::new(CauseKind::Deadlock, lines, Focus::LastEvents(None))
+        Abort::NotImplemented(stub) => {
+            let lines = vec![("missing", format!("{} ({})", stub.what, stub.place))];
+            Failure::new(CauseKind::NotImplemented, lines, Focus::Nothing)
         }
-        Abort::Livelock(sentence) => {
-            let should = "Every iteration of a loop should wait for a message or a timer.";
-            let lines = lines("endless", sentence, should);
-            Failure::new(CauseKind::Livelock, lines, Focus::LastEvents(None))
+        Abort::Panic { node, t_ns, message, place: location } => from_panic(*node, *t_ns, message, location),
+        Abort::Misused { node, t_ns, what, place: location } => {
+            from_misuse(*node, *t_ns, *what, location.as_deref())
         }
-        Abort::TimeUp(sentence) => {
-            let should = "Every request should either get a response or time out. The events show which request did \
+        Abort::Deadlock(message) => {
+            let expected = "At least one server should always have a running timer or a message in flight.";
+            failure(CauseKind::Deadlock, "deadlock", message, expected, Focus::LastEvents(None))
+        }
+        Abort::Livelock(message) => {
+            let expected = "Every iteration of a loop should wait for a message or a timer.";
+            failure(CauseKind::Livelock, "endless", message, expected, Focus::LastEvents(None))
+        }
+        Abort::TimeUp(message) => {
+            let expected = "Every request should either get a response or time out. The events show which request did \
                 neither.";
-            let lines = lines("timed out", sentence, should);
             // The last events would only be heartbeats.
-            Failure::new(CauseKind::TimeUp, lines, Focus::LastChanges(Vec::new()))
+            failure(CauseKind::TimeUp, "timed out", message, expected, Focus::LastChanges(Vec::new()))
         }
     }
 }
 
-fn from_panic(node: Node, t_ns: u64, message: &str, place: &str) -> Failure {
+fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
     let time = seconds(t_ns);
     // A script drives its cores directly, outside of any node.
-    let whose = Some(node).filter(|node| *node != Node::Run);
+    let culprit = Some(node).filter(|node| *node != Node::Run);
     // The driver panics with this message if it cannot carry out a core's effects. Omit the location, which would point
     // into the kit.
-    let absurd =
+    let invalid_output =
         message.strip_prefix("the core of ").and_then(|rest| rest.split_once(" returned invalid output: "));
-    let lines = match absurd {
-        Some((_, what)) => vec![(
+    let lines = match invalid_output {
+        Some((_, problem)) => vec![(
             "invalid",
-            format!("Your Raft core requested an invalid action: {what} ({node} at {time})."),
+            format!("Your Raft core requested an invalid action: {problem} ({node} at {time})."),
         )],
         None => {
-            let (who, whose) = match whose {
+            let (prefix, suffix) = match culprit {
                 Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
                 None => (format!("at {time}"), String::new()),
             };
             let before = format!(
-                "The step that panicked recorded no events. These are the last events{whose} before that step."
+                "The step that panicked recorded no events. These are the last events{suffix} before that step."
             );
             vec![
-                ("panicked", format!("{who}: {message}")),
-                ("location", place.to_owned()),
+                ("panicked", format!("{prefix}: {message}")),
+                ("location", location.to_owned()),
                 ("before", before),
             ]
         }
     };
-    Failure::new(CauseKind::Panic, lines, Focus::LastEvents(whose))
+    Failure::new(CauseKind::Panic, lines, Focus::LastEvents(culprit))
 }
 
-fn from_lost_process(turn: Option<Turn>, how: &str) -> Failure {
+fn from_lost_process(turn: Option<Turn>, description: &str) -> Failure {
     let (node, t_ns) = turn.unwrap_or((Node::Run, 0));
-    let happened = format!("At {}, {node}'s process {how}.", seconds(t_ns));
-    let should = "In this mode, each server runs in a separate process and should always respond. Infinite loops \
+    let message = format!("At {}, {node}'s process {description}.", seconds(t_ns));
+    let expected = "In this mode, each server runs in a separate process and should always respond. Infinite loops \
         are stopped and reported, so only code that bypasses the kit can prevent a response.";
-    let lines = vec![("happened", happened), ("should", should.to_owned())];
+    let lines = vec![("happened", message), ("should", expected.to_owned())];
     Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(Some(node)))
 }
 
-fn from_misuse(node: Node, t_ns: u64, what: Misuse, place: Option<&str>) -> Failure {
-    let (what, remedy) = thread_errors::describe_misuse(what);
-    let place = place.map_or_else(String::new, |place| format!(" ({place})"));
-    let sentence = format!("At {}, {node} {what}{place}.", seconds(t_ns));
-    let lines = vec![("happened", sentence), ("instead", remedy.to_owned())];
+fn from_misuse(node: Node, t_ns: u64, misuse: Misuse, location: Option<&str>) -> Failure {
+    let (description, remedy) = thread_errors::describe_misuse(misuse);
+    let location = location.map_or_else(String::new, |location| format!(" ({location})"));
+    let message = format!("At {}, {node} {description}{location}.", seconds(t_ns));
+    let lines = vec![("happened", message), ("instead", remedy.to_owned())];
     Failure::new(CauseKind::Misused, lines, Focus::LastEvents(Some(node)))
 }
 
@@ -195,26 +192,26 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     for (rule, verdict) in run.verdicts.iter() {
         match verdict {
             Verdict::Fail(violation) => return Some(from_violation(violation)),
-            Verdict::Unknown(why) if undecided.is_none() => undecided = Some((rule.id, why)),
+            Verdict::Unknown(reason) if undecided.is_none() => undecided = Some((rule.id, reason)),
             _ => {}
         }
     }
-    if let Some((id, why)) = undecided {
-        let should = "A run passes only if every rule could be checked.";
-        let lines = vec![("undecided", format!("{id}: {why}")), ("should", should.to_owned())];
+    if let Some((id, reason)) = undecided {
+        let expected = "A run passes only if every rule could be checked.";
+        let lines = vec![("undecided", format!("{id}: {reason}")), ("should", expected.to_owned())];
         return Some(Failure { rule: Some(id), ..Failure::new(CauseKind::Undecided, lines, Focus::Nothing) });
     }
     for id in scenario.rules {
-        let what = match run.verdicts.get(id) {
+        let message = match run.verdicts.get(id) {
             _ if is_exercised(run, id) => continue,
             Some(_) => not_exercised(id, run),
             None => format!(
                 "This scenario must exercise {id}, but there is no such rule. This is a bug in the kit."
             ),
         };
-        let why = "A run that never triggers a rule does not show that your code obeys it. Does your code \
+        let reason = "A run that never triggers a rule does not show that your code obeys it. Does your code \
             reach this step at all?";
-        let lines = vec![("missed", what), ("why", why.to_owned())];
+        let lines = vec![("missed", message), ("why", reason.to_owned())];
         return Some(Failure { rule: Some(id), ..Failure::new(CauseKind::Missed, lines, Focus::Nothing) });
     }
     None
@@ -230,16 +227,16 @@ pub(crate) fn is_exercised(run: &Run, id: &str) -> bool {
 fn not_exercised(id: &str, run: &Run) -> String {
     let seen: BTreeSet<Action> = run.records.iter().map(|record| record.event.action()).collect();
     let events = tracecheck::rule(id).map_or(&[][..], RuleInfo::events);
-    let absent: Vec<String> =
+    let missing_events: Vec<String> =
         events.iter().filter(|event| !seen.contains(event)).map(|event| format!("{event:?}")).collect();
-    let lacks = match absent.as_slice() {
+    let detail = match missing_events.as_slice() {
         [] => {
             let custom =
                 run.verdicts.iter().find(|(rule, _)| rule.id == id && tracecheck::rule(id).is_none());
             custom.map_or_else(String::new, |(rule, _)| format!(" {}", rule.explanation))
         }
-        [one] => format!(" The run contains no {one} event."),
-        several => format!(" The run contains none of these events: {}.", several.join(", ")),
+        [event] => format!(" The run contains no {event} event."),
+        events => format!(" The run contains none of these events: {}.", events.join(", ")),
     };
-    format!("This scenario must exercise {id}, but nothing in the run triggered it.{lacks}")
+    format!("This scenario must exercise {id}, but nothing in the run triggered it.{detail}")
 }

@@ -50,6 +50,19 @@ pub(crate) enum Repeat {
 }
 
 impl JudgedRun {
+    /// Returns a failure that breaks no rule and has no trace.
+    fn without_trace(
+        run: Option<Run>,
+        kind: CauseKind,
+        message: String,
+        key: String,
+        report: String,
+    ) -> JudgedRun {
+        let verdict = if kind == CauseKind::NotJudged { RunVerdict::NotJudged } else { RunVerdict::Fail };
+        let cause = Cause { kind, rule: None, sentence: message, loses_data: false };
+        JudgedRun { verdict, run, cause: Some(cause), key: Some(key), report, trace: None }
+    }
+
     /// Converts the run into a machine-readable output line. Hashing the trace accounts for over a third of the run
     /// time.
     pub(crate) fn into_line(self, scenario: &Scenario, seed: u64, with_hash: bool) -> RunLine {
@@ -82,34 +95,29 @@ impl JudgedRun {
 pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, traces: &Traces) -> JudgedRun {
     let run = match run(scenario, seed) {
         Ok(run) => run,
-        Err(why) => return no_run(scenario, seed, why),
+        Err(error) => return no_run(scenario, seed, error),
     };
     // An unimplemented function needs only a one-line report, with no second run and no trace.
     if let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending {
         let report = format!("not implemented: {} ({})", stub.what.trim_end_matches('.'), stub.place);
-        let cause = Some(Cause {
-            kind: CauseKind::NotImplemented,
-            rule: None,
-            sentence: stub.what.clone(),
-            loses_data: false,
-        });
-        let key = Some(stub.what.clone());
-        return JudgedRun { verdict: RunVerdict::Fail, run: Some(run), cause, key, report, trace: None };
+        let message = stub.what.clone();
+        let kind = CauseKind::NotImplemented;
+        return JudgedRun::without_trace(Some(run), kind, message.clone(), message, report);
     }
-    let is_bad_luck =
+    let is_missed_by_chance =
         |failure: &Failure| failure.kind == CauseKind::Missed && others_exercise(scenario, seed, &run);
-    if let Some(failure) = judge::failure(scenario, &run).filter(|failure| !is_bad_luck(failure)) {
+    if let Some(failure) = judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure)) {
         // Stuck code would get stuck again, and every stuck run costs a thread.
         let stuck = failure.kind == CauseKind::Stuck;
         let difference = if stuck { None } else { rerun::find_difference(scenario, seed, &run) };
-        return failed(scenario, seed, traces, run, &failure, difference);
+        return failed_run(scenario, seed, traces, run, &failure, difference);
     }
     if repeat == Repeat::All
         && let Some(difference) = rerun::find_difference(scenario, seed, &run)
     {
-        return failed(scenario, seed, traces, run, &Failure::not_reproducible(), Some(difference));
+        return failed_run(scenario, seed, traces, run, &Failure::not_reproducible(), Some(difference));
     }
-    passed(scenario, seed, run, traces)
+    passed_run(scenario, seed, run, traces)
 }
 
 /// Whether the runs with the next seeds exercise every rule that this one missed. Even correct code can skip a situation
@@ -117,48 +125,43 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
 ///
 /// Decision: the other seeds follow from this one. Rejected: the seeds that the user selected, because the verdict on a
 /// seed would then depend on the command.
-fn others_exercise(scenario: &Scenario, seed: u64, this: &Run) -> bool {
+fn others_exercise(scenario: &Scenario, seed: u64, first_run: &Run) -> bool {
     // A shrunk run omits faults that only its own seed has.
     if !scenario.seeded || !thread_plan::current().is_default() {
         return false;
     }
     let mut missed: Vec<&str> =
-        scenario.rules.iter().copied().filter(|id| !judge::is_exercised(this, id)).collect();
+        scenario.rules.iter().copied().filter(|id| !judge::is_exercised(first_run, id)).collect();
     (1..SEEDS).filter_map(|offset| run(scenario, seed.wrapping_add(offset)).ok()).any(|other| {
         missed.retain(|id| !judge::is_exercised(&other, id));
         missed.is_empty()
     })
 }
 
-fn no_run(scenario: &Scenario, seed: u64, why: GuardError) -> JudgedRun {
-    let report = report::render_no_run(scenario, seed, &why);
-    let (verdict, kind, sentence) = match why {
-        GuardError::KitPanic(message) => (RunVerdict::Fail, CauseKind::Kit, message),
-        GuardError::Stuck(stuck) => (RunVerdict::Fail, CauseKind::Stuck, stuck.sentence()),
-        GuardError::NoProgress(sentence) => (RunVerdict::NotJudged, CauseKind::NotJudged, sentence),
-        GuardError::NotStarted => {
-            (RunVerdict::NotJudged, CauseKind::NotJudged, "The run was not started".to_owned())
-        }
+fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
+    let report = report::render_no_run(scenario, seed, &error);
+    let (kind, message) = match error {
+        GuardError::KitPanic(message) => (CauseKind::Kit, message),
+        GuardError::Stuck(stuck) => (CauseKind::Stuck, stuck.message()),
+        GuardError::NoProgress(reason) => (CauseKind::NotJudged, reason),
+        GuardError::NotStarted => (CauseKind::NotJudged, "The run was not started".to_owned()),
     };
-    let key = Some(failure_key::from_sentence(&sentence));
-    let cause = Some(Cause { kind, rule: None, sentence, loses_data: false });
-    JudgedRun { verdict, run: None, cause, key, report, trace: None }
+    let key = failure_key::from_message(&message);
+    JudgedRun::without_trace(None, kind, message, key, report)
 }
 
-fn passed(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRun {
+fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRun {
     // The student was asked to cause this violation, so its trace is worth keeping.
-    let wanted = match &run.ending {
+    let report = match &run.ending {
         Ending::Wanted(violation) => violation.to_string(),
         _ => String::new(),
     };
-    let shows = !wanted.is_empty();
-    let passed = |run, trace| {
-        let report = wanted;
-        JudgedRun { verdict: RunVerdict::Pass, run: Some(run), cause: None, key: None, report, trace }
-    };
+    let keeps_trace = !report.is_empty();
+    let verdict = RunVerdict::Pass;
+    let passed = |run, trace| JudgedRun { verdict, run: Some(run), cause: None, key: None, report, trace };
     match traces {
         Traces::None => return passed(run, None),
-        Traces::Failing(directory) if !shows => {
+        Traces::Failing(directory) if !keeps_trace => {
             // Remove the stale trace from an earlier failure. Usually there is none.
             let _ = std::fs::remove_file(trace_path(directory, scenario, seed));
             return passed(run, None);
@@ -167,16 +170,9 @@ fn passed(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRu
     }
     match write_trace(traces, scenario, seed, &run, None) {
         Some(Err(error)) => {
-            let report = error.to_string();
             // The run passed, but its trace was requested and is missing.
-            let cause = Some(Cause {
-                kind: CauseKind::Trace,
-                rule: None,
-                sentence: report.clone(),
-                loses_data: false,
-            });
-            let key = Some("its trace could not be written".to_owned());
-            JudgedRun { verdict: RunVerdict::Fail, run: Some(run), cause, key, report, trace: None }
+            let key = "its trace could not be written".to_owned();
+            JudgedRun::without_trace(Some(run), CauseKind::Trace, error.to_string(), key, error.to_string())
         }
         written => passed(run, written.and_then(Result::ok)),
     }
@@ -186,14 +182,14 @@ fn passed(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRu
 pub(crate) fn judge_finished_run(scenario: &Scenario, run: Run, command: &str, traces: &Traces) -> JudgedRun {
     match judge::failure(scenario, &run) {
         Some(failure) => {
-            let failed = || failed(scenario, 0, traces, run, &failure, None);
-            thread_plan::with_plan(&Plan::default(), Some(command), failed)
+            let judge = || failed_run(scenario, 0, traces, run, &failure, None);
+            thread_plan::with_plan(&Plan::default(), Some(command), judge)
         }
-        None => passed(scenario, 0, run, traces),
+        None => passed_run(scenario, 0, run, traces),
     }
 }
 
-fn failed(
+fn failed_run(
     scenario: &Scenario,
     seed: u64,
     traces: &Traces,
@@ -203,23 +199,24 @@ fn failed(
 ) -> JudgedRun {
     let written = write_trace(traces, scenario, seed, &run, Some(failure));
     let verdict = if difference.is_some() { RunVerdict::NotReproducible } else { RunVerdict::Fail };
-
-    let (difference, command) = (difference.as_deref(), thread_plan::command());
+    let difference = difference.as_deref();
+    let command = thread_plan::command();
     let command = command.as_deref();
     let failed = FailedRun { scenario, seed, run: &run, difference, command, trace: written.as_ref() };
     let report = report::render(&failed, failure);
     let rule = failure.rule.map(str::to_owned);
-    let (kind, loses_data) = (failure.kind, failure.loses_data);
-    let cause = Some(Cause { kind, rule, sentence: failure.sentence().to_owned(), loses_data });
-    let (key, trace) = (Some(failure_key::from_failure(failure)), written.and_then(Result::ok));
+    let Failure { kind, loses_data, .. } = *failure;
+    let cause = Some(Cause { kind, rule, sentence: failure.message().to_owned(), loses_data });
+    let key = Some(failure_key::from_failure(failure));
+    let trace = written.and_then(Result::ok);
     JudgedRun { verdict, cause, key, report, trace, run: Some(run) }
 }
 
 /// Returns the path of the run's trace in this directory. The trace of a shrunk run does not overwrite the original
 /// one.
 fn trace_path(directory: &Path, scenario: &Scenario, seed: u64) -> PathBuf {
-    let part = if thread_plan::current().is_default() { "" } else { "-shrunk" };
-    directory.join(format!("{}-{seed}{part}.jsonl", scenario.name))
+    let suffix = if thread_plan::current().is_default() { "" } else { "-shrunk" };
+    directory.join(format!("{}-{seed}{suffix}.jsonl", scenario.name))
 }
 
 /// Writes the run's trace if required, and returns its path.

@@ -34,8 +34,8 @@ pub struct LastResult {
 /// unknown.
 pub fn built_ms(program: &Path) -> u64 {
     let modified = program.metadata().and_then(|file| file.modified());
-    let since = modified.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    let age = modified.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    age.map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX))
 }
 
 impl LastResult {
@@ -46,16 +46,16 @@ impl LastResult {
     pub fn save(&self, directory: &Path) -> io::Result<()> {
         let folder = directory.join(DIRECTORY);
         std::fs::create_dir_all(&folder)?;
-        let part = folder.join(format!("{}.{}.part", self.scenario, std::process::id()));
-        std::fs::write(&part, serde_json::to_string(self)?)?;
-        std::fs::rename(&part, folder.join(format!("{}.json", self.scenario)))
+        let temporary = folder.join(format!("{}.{}.part", self.scenario, std::process::id()));
+        std::fs::write(&temporary, serde_json::to_string(self)?)?;
+        std::fs::rename(&temporary, folder.join(format!("{}.json", self.scenario)))
     }
 
     /// Loads all results from `directory`, keyed by scenario name. Unreadable files are skipped.
     pub fn load_all(directory: &Path) -> BTreeMap<String, LastResult> {
         let files = std::fs::read_dir(directory.join(DIRECTORY)).into_iter().flatten().flatten();
         let texts = files
-            .filter(|file| file.path().extension().is_some_and(|ending| ending == "json"))
+            .filter(|file| file.path().extension().is_some_and(|extension| extension == "json"))
             .filter_map(|file| std::fs::read_to_string(file.path()).ok());
         let results = texts.filter_map(|text| serde_json::from_str::<LastResult>(&text).ok());
         let mut results: Vec<LastResult> = results.collect();

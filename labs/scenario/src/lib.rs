@@ -98,42 +98,42 @@ pub use world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
 ///
 /// With `--raftlab` as the first argument, the program serves `cargo labs` and the grader, and prints one JSON object
 /// per line.
-pub fn main(scenarios: &[Scenario], others: Vec<ExtraTest>) -> ExitCode {
-    main_with(scenarios, others, None)
+pub fn main(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>) -> ExitCode {
+    main_with(scenarios, extra_tests, None)
 }
 
 /// The list of student-written files, with each path in quotes.
 const STUDENT_FILES: &str = include_str!("../../student-files.toml");
 
 /// Like [`main`], for a test target that also offers `tools` to `cargo labs`.
-pub fn main_with(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Option<&Tools>) -> ExitCode {
-    initialize_and_run(|| run_command_line(scenarios, others, tools))
+pub fn main_with(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, tools: Option<&Tools>) -> ExitCode {
+    initialize_and_run(|| run_command_line(scenarios, extra_tests, tools))
 }
 
 /// Like [`main`], for a test target that can play scripts but has no other [`Tools`].
-pub fn main_with_scripts(scenarios: &[Scenario], others: Vec<ExtraTest>, play: Play) -> ExitCode {
+pub fn main_with_scripts(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, play: Play) -> ExitCode {
     tool_commands::PLAY.get_or_init(|| play);
-    main(scenarios, others)
+    main(scenarios, extra_tests)
 }
 
 /// The `main` of a program that only supports `--raftlab cores SOCKET`.
-pub fn serve_cores(answer: fn() -> RequestHandler) -> ExitCode {
+pub fn serve_cores(new_handler: fn() -> RequestHandler) -> ExitCode {
     initialize_and_run(|| {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
-        let served = match &arguments[..] {
+        let result = match &arguments[..] {
             [raftlab, cores, socket] if raftlab == "--raftlab" && cores == "cores" => {
                 output::reserve_stdout();
-                process::serve(socket, answer)
+                process::serve(socket, new_handler)
             }
             _ => Err(anyhow!("invalid arguments; usage: --raftlab cores SOCKET")),
         };
-        machine::exit_code(served)
+        machine::exit_code(result)
     })
 }
 
-/// Performs the initialization that all programs with this harness share, then calls `act`, which returns the exit
+/// Performs the initialization that all programs with this harness share, then calls `action`, which returns the exit
 /// code.
-fn initialize_and_run(act: impl FnOnce() -> u8) -> ExitCode {
+fn initialize_and_run(action: impl FnOnce() -> u8) -> ExitCode {
     panics::install_hook();
     student_log::install();
     labrpc_sim::prefer_student_files(|file| STUDENT_FILES.contains(&format!("\"{file}\"")));
@@ -141,11 +141,11 @@ fn initialize_and_run(act: impl FnOnce() -> u8) -> ExitCode {
         eprintln!("error: {error:#}");
         return ExitCode::from(2);
     }
-    labrpc_interpose::end_program(act())
+    labrpc_interpose::end_program(action())
 }
 
 /// Executes the command line and returns the exit code.
-fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Option<&Tools>) -> u8 {
+fn run_command_line(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, tools: Option<&Tools>) -> u8 {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     report::SUPPORTS_STEP.store(tools.is_some(), Ordering::Relaxed);
     if let Some(rest) = arguments.strip_prefix(&["--raftlab".to_owned()]) {
@@ -153,8 +153,10 @@ fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Optio
         return machine::exit_code(machine::main(scenarios, tools, rest));
     }
     let arguments = trials::arguments();
-    let names =
-        scenarios.iter().map(|scenario| scenario.name).chain(others.iter().map(|(name, _)| name.as_str()));
+    let names = scenarios
+        .iter()
+        .map(|scenario| scenario.name)
+        .chain(extra_tests.iter().map(|(name, _)| name.as_str()));
     if let Some(NoMatch { message, is_error }) =
         trials::unmatched_filter(&arguments, names).and_then(no_match::explain)
     {
@@ -166,14 +168,14 @@ fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Optio
         };
     }
     if scenarios.is_empty() || arguments.list {
-        return trials::main(&arguments, scenarios, others);
+        return trials::main(&arguments, scenarios, extra_tests);
     }
     supervisor::supervise(|| {
         if let Some(PlatformLimits { missing, remedy }) = platform_limits(std::env::consts::OS) {
             eprintln!("note: {missing}\nhelp: {remedy}");
-        } else if let Some(sentence) = guarantee::missing() {
-            eprintln!("note: {sentence}");
+        } else if let Some(message) = guarantee::missing() {
+            eprintln!("note: {message}");
         }
-        trials::main(&arguments, scenarios, others)
+        trials::main(&arguments, scenarios, extra_tests)
     })
 }

@@ -85,8 +85,8 @@ fn print_error(error: anyhow::Error) -> anyhow::Result<()> {
 }
 
 /// Prints the error, if any, and returns the exit code.
-pub(crate) fn exit_code(served: anyhow::Result<()>) -> u8 {
-    match served {
+pub(crate) fn exit_code(result: anyhow::Result<()>) -> u8 {
+    match result {
         Ok(()) => 0,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -116,16 +116,12 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
             continue;
         }
         let value = rest.next().with_context(|| format!("{option} needs a value"))?;
-        let number = || {
-            value.parse::<u64>().map_err(|_| {
-                anyhow!(
-                    "invalid value for {option}: `{value}`; \
-            expected a whole number"
-                )
-            })
+        let invalid = |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
+        let number = || value.parse::<u64>().map_err(invalid);
+        let positive = || {
+            number()
+                .and_then(|value| if value == 0 { bail!("{option} must be at least 1") } else { Ok(value) })
         };
-        let positive =
-            || number().and_then(|n| if n == 0 { bail!("{option} must be at least 1") } else { Ok(n) });
         match option.as_str() {
             "--names" => options.names.extend(value.split(',').map(str::to_owned)),
             "--seeds" => options.seeds = Seeds::UpTo(positive()?),
@@ -141,19 +137,19 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
             _ => bail!("unknown option {option}"),
         }
     }
-    let mut chosen = Vec::new();
+    let mut selected = Vec::new();
     for name in &options.names {
-        let found = scenarios.iter().find(|scenario| scenario.name == crate::current_name(name));
-        chosen.push(*found.with_context(|| format!("unknown scenario {name}"))?);
+        let scenario = scenarios.iter().find(|scenario| scenario.name == crate::current_name(name));
+        selected.push(*scenario.with_context(|| format!("unknown scenario {name}"))?);
     }
     if options.names.is_empty() {
-        chosen = scenarios.to_vec();
+        selected = scenarios.to_vec();
     }
-    let one_run = matches!((&chosen[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
-    if matches!(options.traces, Traces::File(_)) && !one_run {
+    let is_single_run = matches!((&selected[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
+    if matches!(options.traces, Traces::File(_)) && !is_single_run {
         bail!("--trace-file requires a single run: specify one scenario and one seed");
     }
-    Ok((chosen, options))
+    Ok((selected, options))
 }
 
 /// Sets an option that takes no value. Returns false if the option is unknown.
@@ -189,55 +185,44 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
 fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
     let parsed = text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
     let (from, to) = parsed.filter(|(from, to)| from < to).with_context(|| {
-        format!(
-            "invalid value for --seed-range: `{text}`; expected a range of seeds, for \
-            example 20..30"
-        )
+        format!("invalid value for --seed-range: `{text}`; expected a range of seeds, for example 20..30")
     })?;
     Ok(Seeds::Range(from, to))
 }
 
 /// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
-    let seeds = |(number, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (number, seed));
+    let seeds = |(index, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (index, seed));
     let tasks: Vec<(usize, u64)> = scenarios.iter().enumerate().flat_map(seeds).collect();
     // The first known failing seed of each scenario.
-    let failed: Vec<AtomicU64> = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
-    let left_out = |(scenario, seed): (usize, u64)| {
-        options.until_failure && seed > failed[scenario].load(Ordering::Relaxed)
+    let first_failures: Vec<AtomicU64> = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
+    let is_skipped = |(scenario, seed): (usize, u64)| {
+        options.until_failure && seed > first_failures[scenario].load(Ordering::Relaxed)
     };
     let work = |task @ (scenario, seed): (usize, u64)| {
-        let one = || run_line(&scenarios[scenario], seed, options);
-        let line = (!left_out(task))
-            .then(|| thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), one))?;
+        let run = || run_line(&scenarios[scenario], seed, options);
+        let line = (!is_skipped(task))
+            .then(|| thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), run))?;
         if line.verdict != RunVerdict::Pass {
-            failed[scenario].fetch_min(seed, Ordering::Relaxed);
+            first_failures[scenario].fetch_min(seed, Ordering::Relaxed);
         }
         Some(line)
     };
     let mut runs = 0;
-    let print = |task, line: Option<RunLine>| {
+    let mut print = |task, line: Option<RunLine>| {
         // All earlier results are known here, so which lines are omitted does not depend on thread timing.
-        let Some(line) = line.filter(|_| !left_out(task)) else { return Ok(()) };
+        let Some(line) = line.filter(|_| !is_skipped(task)) else { return Ok(()) };
         runs += 1;
         write_line(&Line::Run(line).to_json())
     };
     if options.jobs == 1 {
-        run_sequentially(&tasks, work, print)
+        // Print each result before the next run starts, so that if the program crashes, the output shows which run was
+        // in progress.
+        tasks.iter().try_for_each(|task| print(*task, work(*task)))
     } else {
         run_in_parallel(&tasks, options.jobs, work, print)
     }?;
     write_line(&Line::End { runs }.to_json())
-}
-
-/// Prints each result before the next run starts, so that if the program crashes, the output shows which run was in
-/// progress.
-fn run_sequentially<T: Copy, R>(
-    tasks: &[T],
-    work: impl Fn(T) -> R,
-    mut print: impl FnMut(T, R) -> io::Result<()>,
-) -> io::Result<()> {
-    tasks.iter().try_for_each(|task| print(*task, work(*task)))
 }
 
 /// Executes the tasks on `jobs` threads and prints the results in task order.
@@ -251,21 +236,24 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
         for _ in 0..jobs.min(tasks.len()) {
-            let (sender, next, work) = (sender.clone(), &next, &work);
+            let sender = sender.clone();
+            let next = &next;
+            let work = &work;
             scope.spawn(move || {
-                while let Some((number, task)) = next_task(next, tasks) {
+                while let Some((index, task)) = next_task(next, tasks) {
                     // The receiver is dropped only if standard output is closed, in which case the remaining results
                     // are useless.
-                    if sender.send((number, work(task))).is_err() {
+                    if sender.send((index, work(task))).is_err() {
                         return;
                     }
                 }
             });
         }
         drop(sender);
-        let (mut waiting, mut printed) = (BTreeMap::new(), 0);
-        for (number, result) in receiver {
-            waiting.insert(number, result);
+        let mut waiting = BTreeMap::new();
+        let mut printed = 0;
+        for (index, result) in receiver {
+            waiting.insert(index, result);
             while let Some(result) = waiting.remove(&printed) {
                 print(tasks[printed], result)?;
                 printed += 1;
@@ -276,8 +264,8 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
 }
 
 fn next_task<T: Copy>(next: &AtomicUsize, tasks: &[T]) -> Option<(usize, T)> {
-    let number = next.fetch_add(1, Ordering::Relaxed);
-    tasks.get(number).map(|task| (number, *task))
+    let index = next.fetch_add(1, Ordering::Relaxed);
+    tasks.get(index).map(|task| (index, *task))
 }
 
 fn run_line(scenario: &Scenario, seed: u64, options: &Options) -> RunLine {

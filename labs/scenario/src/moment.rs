@@ -18,9 +18,9 @@ static FIRST_STEP: AtomicUsize = AtomicUsize::new(usize::MAX);
 /// The last reported state.
 static LAST_STATE: Mutex<Value> = Mutex::new(Value::Null);
 
-/// Enables reporting, skipping the states for the first `known` steps of the script.
-pub(crate) fn report_after(known: usize) {
-    FIRST_STEP.store(known, Ordering::Relaxed);
+/// Enables reporting, skipping the states for the first `step_count` steps of the script.
+pub(crate) fn report_after(step_count: usize) {
+    FIRST_STEP.store(step_count, Ordering::Relaxed);
 }
 
 /// If reporting is enabled, reports the state after `steps` steps. `line` is the script line of the last step, or 0 at
@@ -38,22 +38,22 @@ pub fn moment<T: Serialize>(steps: usize, line: usize, state: impl FnOnce() -> T
     }
 }
 
-/// Returns `now` with all unchanged values replaced by [`UNCHANGED`].
-fn diff(before: &Value, now: &Value) -> Value {
-    match (before, now) {
+/// Returns `after` with all unchanged values replaced by [`UNCHANGED`].
+fn diff(before: &Value, after: &Value) -> Value {
+    match (before, after) {
         // Small values are shorter than the placeholder.
-        (_, Value::Null | Value::Bool(_) | Value::Number(_)) => now.clone(),
-        _ if before == now => UNCHANGED.into(),
+        (_, Value::Null | Value::Bool(_) | Value::Number(_)) => after.clone(),
+        _ if before == after => UNCHANGED.into(),
         (Value::Object(old), Value::Object(new)) => {
-            let part = |(name, value): (&String, &Value)| {
+            let diff_field = |(name, value): (&String, &Value)| {
                 (name.clone(), diff(old.get(name).unwrap_or(&Value::Null), value))
             };
-            Value::Object(new.iter().map(part).collect())
+            Value::Object(new.iter().map(diff_field).collect())
         }
         (Value::Array(old), Value::Array(new)) => {
             let old = old.iter().chain(std::iter::repeat(&Value::Null));
             Value::Array(new.iter().zip(old).map(|(new, old)| diff(old, new)).collect())
         }
-        _ => now.clone(),
+        _ => after.clone(),
     }
 }

@@ -27,8 +27,8 @@ pub(crate) fn reserve_stdout() {
     #[cfg(unix)]
     {
         use std::os::fd::AsFd;
-        if let Ok(own) = io::stdout().as_fd().try_clone_to_owned() {
-            let _ = RESULTS.set(File::from(own));
+        if let Ok(descriptor) = io::stdout().as_fd().try_clone_to_owned() {
+            let _ = RESULTS.set(File::from(descriptor));
             labrpc_interpose::divert_output();
         }
     }
@@ -58,8 +58,8 @@ pub(crate) fn show_prints() {
 }
 
 /// Sets whether this thread is repeating a run.
-pub(crate) fn set_repeating(repeats: bool) {
-    IS_REPEATED.set(repeats);
+pub(crate) fn set_repeating(is_repeating: bool) {
+    IS_REPEATED.set(is_repeating);
 }
 
 pub(crate) fn is_repeating() -> bool {
@@ -67,12 +67,13 @@ pub(crate) fn is_repeating() -> bool {
 }
 
 /// Forwards a printed line to the supervisor, and echoes it if echoing is enabled.
-pub(crate) fn show(header: &Header, t_ns: u64, by: Node, line: &str) {
+pub(crate) fn show(header: &Header, t_ns: u64, node: Node, line: &str) {
     if is_repeating() {
         return;
     }
-    let (run, seconds) = (&header.run, t_ns as f64 / 1e9);
-    let line = format!("{} {}, {by} at {seconds:.4} s: {line}", run.name, run.seed);
+    let run = &header.run;
+    let seconds = t_ns as f64 / 1e9;
+    let line = format!("{} {}, {node} at {seconds:.4} s: {line}", run.name, run.seed);
     if SHOW_PRINTS.load(Ordering::Relaxed) {
         // If standard output is closed, there is no reader.
         let _ = writeln!(io::stdout(), "{line}");

@@ -18,11 +18,11 @@ const SEED: u64 = 0;
 
 /// Plants a violation in the run of the first scenario that passes and contains an election.
 pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedLine> {
-    let fitting = scenarios.iter().find_map(|scenario| {
+    let candidate = scenarios.iter().find_map(|scenario| {
         let run = run::run(scenario, SEED).ok().filter(|run| judge::failure(scenario, run).is_none())?;
         plant(run).map(|(run, planted)| (scenario, run, planted))
     });
-    let (scenario, run, planted) = fitting.with_context(|| {
+    let (scenario, run, planted) = candidate.with_context(|| {
         format!(
             "no scenario passes with seed {SEED} and elects a leader, so there is no run in which to plant \
              a violation"
@@ -47,9 +47,9 @@ fn plant(mut run: Run) -> Option<(Run, String)> {
         Event::CoordElected { server_id, term } => Some((server_id, term)),
         _ => None,
     };
-    let at = run.records.iter().position(|record| elected(record).is_some())?;
-    let (first, term) = elected(&run.records[at])?;
-    let before = &run.records[..=at];
+    let index = run.records.iter().position(|record| elected(record).is_some())?;
+    let (first, term) = elected(&run.records[index])?;
+    let before = &run.records[..=index];
     let second = run.header.voters.iter().copied().filter(|server| *server != first);
     let second = second.filter(|server| last_record_of(before, *server).is_some()).max_by_key(|server| {
         // A server that is already in this term is more plausible.
@@ -57,13 +57,13 @@ fn plant(mut run: Run) -> Option<(Run, String)> {
             .and_then(|record| record.state)
             .is_some_and(|state| state.term == term)
     })?;
-    let record = second_election(before, second, run.records[at].t_ns, term)?;
+    let record = second_election(before, second, run.records[index].t_ns, term)?;
     let stamp = record.at;
-    run.records.insert(at + 1, record);
-    renumber(&mut run.records, at + 1, stamp);
-    let sentence =
+    run.records.insert(index + 1, record);
+    renumber(&mut run.records, index + 1, stamp);
+    let message =
         format!("{second} was also made coordinator of term {term}, right after {first} was elected");
-    Some((run, sentence))
+    Some((run, message))
 }
 
 fn last_record_of(records: &[Record], server: Server) -> Option<&Record> {
@@ -72,8 +72,8 @@ fn last_record_of(records: &[Record], server: Server) -> Option<&Record> {
 
 fn second_election(before: &[Record], server: Server, t_ns: u64, term: Term) -> Option<Record> {
     let last = last_record_of(before, server)?;
-    let own = before.iter().rev().filter(|record| record.server() == Some(server));
-    let state = own.filter_map(|record| record.state).next()?;
+    let server_records = before.iter().rev().filter(|record| record.server() == Some(server));
+    let state = server_records.filter_map(|record| record.state).next()?;
     Some(Record {
         at: Stamp { seq: last.at.seq + 1, ..last.at },
         t_ns,
@@ -91,8 +91,8 @@ fn renumber(records: &mut [Record], planted: usize, stamp: Stamp) {
             at.seq += 1;
         }
     };
-    for (number, record) in records.iter_mut().enumerate() {
-        if number > planted {
+    for (index, record) in records.iter_mut().enumerate() {
+        if index > planted {
             shift(&mut record.at);
         }
         if let Some(cause) = &mut record.cause {

@@ -60,33 +60,25 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     out.push('\n');
     let prints = event_table::prints(&run.records).count();
     if prints > event_table::MAX_PRINTS {
-        append_row(
-            &mut out,
-            "printed",
-            &format!(
-                "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
-            ),
+        let text = format!(
+            "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
         );
+        append_row(&mut out, "printed", &text);
     }
-    for (number, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
-        append_unwrapped_row(&mut out, if number == 0 { "state" } else { "" }, state);
+    for (index, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
+        append_unwrapped_row(&mut out, if index == 0 { "state" } else { "" }, state);
     }
     if let Some(difference) = difference {
-        append_row(
-            &mut out,
-            "differs",
-            &format!("A second run with the same seed produced a different trace. {difference}"),
-        );
+        let text = format!("A second run with the same seed produced a different trace. {difference}");
+        append_row(&mut out, "differs", &text);
         append_causes(&mut out);
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
         if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
-            append_unwrapped_row(
-                &mut out,
-                "story",
-                &format!("cargo tracecheck shard {} {shard}", shell_word(&trace_file::display(path))),
-            );
+            let command =
+                format!("cargo tracecheck shard {} {shard}", shell_word(&trace_file::display(path)));
+            append_unwrapped_row(&mut out, "story", &command);
         }
     }
     out
@@ -143,8 +135,8 @@ fn append_commands(
 }
 
 /// Renders the report for cases where there is no run to judge.
-pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) -> String {
-    let (verdict, what, next) = match why {
+pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) -> String {
+    let (verdict, description, advice) = match error {
         GuardError::KitPanic(panic) => (
             "could not be run",
             format!("The test kit itself panicked: {panic}"),
@@ -155,14 +147,12 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) ->
                 Some(_) => "the code got stuck while the kit was recording events",
                 None => "no simulation was running",
             };
-            let what = format!("{} There is no trace, because {reason}.", stuck.sentence());
-            ("failed", what, stuck.remedy())
+            let description = format!("{} There is no trace, because {reason}.", stuck.message());
+            ("failed", description, stuck.remedy())
         }
-        GuardError::NoProgress(sentence) => (
+        GuardError::NoProgress(reason) => (
             "was not judged",
-            format!(
-                "{sentence}. The run was attempted twice, the second time with no other runs in parallel."
-            ),
+            format!("{reason}. The run was attempted twice, the second time with no other runs in parallel."),
             "Your code is not at fault unless it waits for something outside the simulation, such as a file, a \
              socket or standard input. If the machine was busy, run this scenario on its own.",
         ),
@@ -174,8 +164,8 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) ->
         ),
     };
     let mut out = format!("{}, seed {seed}, {verdict}\n\n", scenario.name);
-    append_row(&mut out, "happened", &what);
-    append_row(&mut out, "next", next);
+    append_row(&mut out, "happened", &description);
+    append_row(&mut out, "next", advice);
     append_unwrapped_row(&mut out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
     out
 }

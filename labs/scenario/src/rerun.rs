@@ -17,24 +17,19 @@ pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is 
 
 /// Reruns the scenario. Returns a description of the first difference between the traces, if any.
 pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
-    let endless = |sentence| format!("The second run with this seed did not finish: {sentence}");
+    let unfinished = |message| format!("The second run with this seed did not finish: {message}");
     output::set_repeating(true);
     let second = run(scenario, seed);
     output::set_repeating(false);
     let second = match second {
         Ok(second) => second,
-        Err(no_run) => {
-            return Some(match no_run {
-                GuardError::KitPanic(panic) => format!(
-                    "The kit panicked in the second run with this seed: \
-                    {panic}."
-                ),
-                GuardError::Stuck(stuck) => endless(stuck.sentence()),
-                GuardError::NoProgress(sentence) => endless(format!("{sentence}.")),
-                GuardError::NotStarted => {
-                    "There was not enough memory for a second run with this seed.".to_owned()
-                }
-            });
+        Err(GuardError::KitPanic(panic)) => {
+            return Some(format!("The kit panicked in the second run with this seed: {panic}."));
+        }
+        Err(GuardError::Stuck(stuck)) => return Some(unfinished(stuck.message())),
+        Err(GuardError::NoProgress(reason)) => return Some(unfinished(format!("{reason}."))),
+        Err(GuardError::NotStarted) => {
+            return Some("There was not enough memory for a second run with this seed.".to_owned());
         }
     };
     if first.header != second.header {
@@ -44,42 +39,44 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
     if first.records == second.records {
         return None;
     }
-    let (first, second) = (without_prints(&first.records), without_prints(&second.records));
+    let first = without_prints(&first.records);
+    let second = without_prints(&second.records);
     if first == second {
         return None;
     }
-    let at = (first.iter().zip(&second))
-        .position(|(one, two)| one != two)
+    let index = (first.iter().zip(&second))
+        .position(|(left, right)| left != right)
         .unwrap_or(first.len().min(second.len()));
-    let (one, two) = (first.get(at), second.get(at));
+
     Some(format!(
-        "The first {at} records are the same. Then the first run has {}, and the second has {}.",
-        describe(one),
-        describe(two)
+        "The first {index} records are the same. Then the first run has {}, and the second has {}.",
+        describe(first.get(index)),
+        describe(second.get(index))
     ))
 }
 
 /// Returns the records as if the code had printed nothing. Printed text can differ harmlessly between runs, for example
 /// if it contains an address.
 fn without_prints(records: &[Record]) -> Vec<Record> {
-    let (mut left_out, mut kept) = (0, Vec::with_capacity(records.len()));
+    let mut omitted = 0;
+    let mut filtered = Vec::with_capacity(records.len());
     for record in records {
         let mut record = record.clone();
         match &mut record.event {
             Event::Printed { .. } => {
-                left_out += 1;
+                omitted += 1;
                 continue;
             }
-            Event::RunEnd { records, .. } => *records -= left_out,
+            Event::RunEnd { records, .. } => *records -= omitted,
             _ => {}
         }
         // The network's recorder includes the printed lines in its numbering.
         if record.at.node == Node::Net {
-            record.at.seq -= left_out;
+            record.at.seq -= omitted;
         }
-        kept.push(record);
+        filtered.push(record);
     }
-    kept
+    filtered
 }
 
 fn describe(record: Option<&Record>) -> String {

@@ -26,20 +26,22 @@ fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
     match run {
         Err(GuardError::NoProgress(_)) => true,
         Err(GuardError::Stuck(stuck)) | Ok(Run { ending: Ending::Stuck(stuck), .. }) => {
-            stuck.why == Stuck::Lock
+            stuck.reason == Stuck::Lock
         }
         _ => false,
     }
 }
 
 fn attempt(scenario: &Scenario, seed: u64, full_limits: bool) -> Result<Run, GuardError> {
-    let (plan, repeats, run) = (thread_plan::current(), output::is_repeating(), scenario.run);
+    let plan = thread_plan::current();
+    let is_repeating = output::is_repeating();
+    let run = scenario.run;
     let Scenario { name, rules, .. } = *scenario;
     guard::guard_run(scenario.name, seed, full_limits, move || {
         world::REQUIRED_RULES.set(Some(rules));
         world::RUNNING.set(Some(name));
         thread_plan::set(plan);
-        output::set_repeating(repeats);
+        output::set_repeating(is_repeating);
         run(seed)
     })
 }

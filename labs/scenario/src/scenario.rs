@@ -91,12 +91,13 @@ pub struct Expectation {
 /// Creates an unmet expectation.
 pub fn unmet(
     source: &str,
-    sentence: impl Into<String>,
+    message: impl Into<String>,
     expected: impl Into<String>,
     witnesses: Vec<Witness>,
 ) -> Expectation {
-    let (sentence, expected, source) = (sentence.into(), expected.into(), source.to_owned());
-    Expectation { sentence, source, expected, witnesses, line: None, loses_data: false }
+    let sentence = message.into();
+    let expected = expected.into();
+    Expectation { sentence, source: source.to_owned(), expected, witnesses, line: None, loses_data: false }
 }
 
 impl Expectation {
@@ -112,14 +113,16 @@ impl Run {
     /// If no rule is violated, `ending` is used as the run's ending.
     pub fn from_records(header: Header, mut records: Vec<Record>, mut ending: Ending) -> Run {
         let mut judge = Judge::new(&header);
-        let found = records.iter().enumerate().find_map(|(at, record)| Some((at, judge.observe(record)?)));
-        if let Some((at, violation)) = found {
-            records.truncate(at + 1);
+        let first_violation =
+            records.iter().enumerate().find_map(|(index, record)| Some((index, judge.observe(record)?)));
+        if let Some((index, violation)) = first_violation {
+            records.truncate(index + 1);
             ending = Ending::Violation(violation);
         }
         let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
         let virtual_ns = records.last().map_or(0, |record| record.t_ns);
-        let (verdicts, trouble) = (judge.finish(end), FaultLog::default());
+        let verdicts = judge.finish(end);
+        let trouble = FaultLog::default();
         Run { header, records, ending, verdicts, virtual_ns, rpcs: 0, bytes: 0, trouble }
     }
 }

@@ -20,19 +20,19 @@ pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
         let line = |server: &Server| Some(format!("{server}  {}", last_published(&run.records, *server)?));
         return run.header.servers.iter().filter_map(line).collect();
     }
-    let (played, real): (Vec<Server>, Vec<Server>) =
+    let (scripted, real): (Vec<Server>, Vec<Server>) =
         run.header.servers.iter().partition(|server| run.header.scripted.contains(server));
     let states: Vec<(Server, Option<State>)> =
         real.into_iter().filter_map(|server| Some((server, last_state(records, server)?))).collect();
     if states.is_empty() {
         return Vec::new();
     }
-    let logs = states.iter().any(|(_, state)| state.is_some_and(|state| state.last_index > 0));
+    let show_logs = states.iter().any(|(_, state)| state.is_some_and(|state| state.last_index > 0));
     let mut lines: Vec<String> =
-        states.into_iter().map(|(server, state)| format_state(server, state, logs)).collect();
-    if !played.is_empty() {
-        let played: Vec<String> = played.iter().map(Server::to_string).collect();
-        lines.push(format!("{} played by the test", played.join(", ")));
+        states.into_iter().map(|(server, state)| format_state(server, state, show_logs)).collect();
+    if !scripted.is_empty() {
+        let scripted: Vec<String> = scripted.iter().map(Server::to_string).collect();
+        lines.push(format!("{} played by the test", scripted.join(", ")));
     }
     lines
 }
@@ -40,8 +40,8 @@ pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
 /// Returns the number of records up to the failure.
 fn records_until_failure(run: &Run, focus: &Focus) -> usize {
     let Focus::Witnesses(witnesses) = focus else { return run.records.len() };
-    let shown = |record: &Record| witnesses.iter().any(|witness| witness.at == record.at);
-    run.records.iter().rposition(shown).map_or(run.records.len(), |place| place + 1)
+    let is_witness = |record: &Record| witnesses.iter().any(|witness| witness.at == record.at);
+    run.records.iter().rposition(is_witness).map_or(run.records.len(), |index| index + 1)
 }
 
 /// Returns the last recorded state of a server, `Some(None)` if the server is down, or `None` if it never recorded a
@@ -68,7 +68,7 @@ fn last_published(records: &[Record], server: Server) -> Option<String> {
     })?
 }
 
-fn format_state(server: Server, state: Option<State>, logs: bool) -> String {
+fn format_state(server: Server, state: Option<State>, show_logs: bool) -> String {
     let server = server.to_string();
     let Some(state) = state else { return format!("{server:<3} down") };
     let role = match (state.role, state.leader_id) {
@@ -78,9 +78,9 @@ fn format_state(server: Server, state: Option<State>, logs: bool) -> String {
         (Role::Follower, None) => "follower".to_owned(),
         (Role::Follower, Some(leader)) => format!("follower of {leader}"),
     };
-    let vote = state.voted_for.map_or("-".to_owned(), |to| to.to_string());
+    let vote = state.voted_for.map_or("-".to_owned(), |candidate| candidate.to_string());
     let mut line = format!("{server:<3} {role:<14} t{:<3} vote {vote:<3}", state.term);
-    if logs {
+    if show_logs {
         let log = match state.last_index {
             0 => "empty".to_owned(),
             last => format!("to {last} (t{})", state.last_term),

@@ -66,17 +66,19 @@ fn connect() {
 
 fn run_child() -> Option<u8> {
     parent_pid()?;
-    let (from, to) = std::io::pipe().ok()?;
+    let (reader, writer) = std::io::pipe().ok()?;
     let mut command = Command::new(std::env::current_exe().ok()?);
     command
         .args(std::env::args_os().skip(1))
         .env(PARENT_PID, std::process::id().to_string())
-        .stdin(Stdio::from(to));
+        .stdin(Stdio::from(writer));
     let mut tests = command.spawn().ok()?;
     // The command holds the other end of the pipe, which would otherwise never close.
     drop(command);
-    let (mut running, mut printed, mut ended) = (BTreeSet::new(), VecDeque::new(), false);
-    for line in BufReader::new(from).lines().map_while(Result::ok) {
+    let mut running = BTreeSet::new();
+    let mut printed = VecDeque::new();
+    let mut has_ended = false;
+    for line in BufReader::new(reader).lines().map_while(Result::ok) {
         match line.split_at_checked(1) {
             Some(("+", run)) => drop(running.insert(run.to_owned())),
             Some(("-", run)) => drop(running.remove(run)),
@@ -84,17 +86,17 @@ fn run_child() -> Option<u8> {
                 printed.push_back(text.to_owned());
                 printed.drain(..printed.len().saturating_sub(MAX_PRINTED_LINES));
             }
-            _ => ended = true,
+            _ => has_ended = true,
         }
     }
     let status = tests.wait().ok()?;
-    if ended && let Some(code) = status.code() {
+    if has_ended && let Some(code) = status.code() {
         return Some(u8::try_from(code).unwrap_or(FAILURE_EXIT_CODE));
     }
     let running: Vec<String> = running.into_iter().collect();
-    let during = if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
+    let suffix = if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
     eprintln!(
-        "\nerror: the test program ended early{during} ({status}). Tests without a result did not pass. The whole \
+        "\nerror: the test program ended early{suffix} ({status}). Tests without a result did not pass. The whole \
          program was terminated, either by the code under test or externally."
     );
     if !printed.is_empty() {
@@ -126,10 +128,10 @@ pub(crate) fn report_end() {
 }
 
 /// Runs a test, and reports its start and end to the parent, along with its name and seed.
-pub(crate) fn track_test<T>(test: &str, seed: Option<u64>, act: impl FnOnce() -> T) -> T {
+pub(crate) fn track_test<T>(test: &str, seed: Option<u64>, action: impl FnOnce() -> T) -> T {
     let run = seed.map_or_else(|| test.to_owned(), |seed| format!("{test} with seed {seed}"));
     report(&format!("+{run}"));
-    let result = act();
+    let result = action();
     report(&format!("-{run}"));
     result
 }

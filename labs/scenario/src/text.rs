@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 
 /// Formats a list: "s1, s2 and s3", or "none" if it is empty.
-pub fn list<T: ToString>(things: &[T]) -> String {
-    match things {
+pub fn list<T: ToString>(items: &[T]) -> String {
+    match items {
         [] => "none".to_owned(),
-        [one] => one.to_string(),
+        [item] => item.to_string(),
         [first @ .., last] => {
             let first: Vec<String> = first.iter().map(T::to_string).collect();
             format!("{} and {}", first.join(", "), last.to_string())
@@ -16,9 +16,9 @@ pub fn list<T: ToString>(things: &[T]) -> String {
 
 /// Quotes a path or name if necessary, so that it can be pasted into a shell.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
-    let plain = |letter: char| letter.is_alphanumeric() || "-_./\\:=,+@%~".contains(letter);
-    let plain = |letter: char| plain(letter) && (cfg!(windows) || letter != '\\');
-    if !text.is_empty() && text.chars().all(plain) {
+    let is_plain = |character: char| character.is_alphanumeric() || "-_./\\:=,+@%~".contains(character);
+    let is_plain = |character: char| is_plain(character) && (cfg!(windows) || character != '\\');
+    if !text.is_empty() && text.chars().all(is_plain) {
         Cow::Borrowed(text)
     } else if cfg!(windows) {
         Cow::Owned(format!("\"{text}\""))
@@ -33,8 +33,8 @@ pub(crate) fn seconds(t_ns: u64) -> String {
 }
 
 /// Adds the source to a sentence, before the full stop: "It leads (§5.2)."
-pub(crate) fn with_citation(sentence: &str, source: &str) -> String {
-    format!("{} ({}).", sentence.trim_end_matches('.'), section(source))
+pub(crate) fn with_citation(message: &str, source: &str) -> String {
+    format!("{} ({}).", message.trim_end_matches('.'), section(source))
 }
 
 /// Returns the first of several sources, without explanations.

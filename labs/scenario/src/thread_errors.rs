@@ -8,22 +8,22 @@ use labrpc_sim::{Abort, Misuse, Turn};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StuckThread {
     /// How the thread got stuck.
-    pub why: Stuck,
+    pub reason: Stuck,
     /// The node whose code ran, and the virtual time. `None` outside of a simulation.
     pub turn: Option<Turn>,
     /// The location in the student's own code, if known.
-    pub place: Option<String>,
+    pub location: Option<String>,
 }
 
 impl StuckThread {
     /// Describes the error.
-    pub(crate) fn sentence(&self) -> String {
-        let who = match self.turn {
+    pub(crate) fn message(&self) -> String {
+        let subject = match self.turn {
             Some((node, ns)) => format!("At {}, {node}", seconds(ns)),
             None => "The code under test".to_owned(),
         };
-        let place = self.place.as_ref().map_or_else(String::new, |place| format!(" ({place})"));
-        let what = match self.why {
+        let location = self.location.as_ref().map_or_else(String::new, |location| format!(" ({location})"));
+        let misuse = match self.reason {
             Stuck::Loop => "is stuck in an endless loop: it neither returns nor waits at an .await",
             Stuck::Lock => {
                 "blocks its thread forever: it waits for a lock or a message that only other code on the same \
@@ -32,19 +32,16 @@ impl StuckThread {
             Stuck::Memory => "uses more than 1 GiB of memory",
             Stuck::Stack => "overflows its stack through infinite recursion",
             Stuck::Exit => "terminates the whole test program",
-            Stuck::Signal(how) => {
-                return format!(
-                    "{who} terminates the whole test program: \
-                {how}{place}."
-                );
+            Stuck::Signal(signal) => {
+                return format!("{subject} terminates the whole test program: {signal}{location}.");
             }
         };
-        format!("{who} {what}{place}.")
+        format!("{subject} {misuse}{location}.")
     }
 
     /// Returns advice on what to do instead.
     pub(crate) fn remedy(&self) -> &'static str {
-        match self.why {
+        match self.reason {
             Stuck::Loop => {
                 "No other task can run while the loop is spinning. Make sure the loop terminates, or .await a \
                  message or a timer in every iteration."
@@ -67,18 +64,18 @@ impl StuckThread {
 pub fn describe_abort(abort: Abort) -> String {
     match abort {
         Abort::NotImplemented(stub) => format!("panicked: not implemented: {}", stub.what),
-        Abort::Misused { what, place, .. } => {
-            let place = place.map_or_else(String::new, |place| format!(" ({place})"));
-            format!("{}{place}", describe_misuse(what).0)
+        Abort::Misused { what: misuse, place: location, .. } => {
+            let location = location.map_or_else(String::new, |location| format!(" ({location})"));
+            format!("{}{location}", describe_misuse(misuse).0)
         }
         Abort::Panic { message, .. } => format!("panicked: {message}"),
-        Abort::Deadlock(sentence) | Abort::Livelock(sentence) | Abort::TimeUp(sentence) => sentence,
+        Abort::Deadlock(message) | Abort::Livelock(message) | Abort::TimeUp(message) => message,
     }
 }
 
 /// Returns a description of the misuse, phrased to follow the node's name, and advice on what to do instead.
-pub(crate) fn describe_misuse(what: Misuse) -> (String, &'static str) {
-    match what {
+pub(crate) fn describe_misuse(misuse: Misuse) -> (String, &'static str) {
+    match misuse {
         Misuse::Thread(ThreadMisuse::Sleep(time)) => (
             format!("puts its whole thread to sleep for {} ms", time.as_millis()),
             "No other task can run while the thread sleeps. Use tokio::time::sleep(…).await.",
@@ -92,8 +89,8 @@ pub(crate) fn describe_misuse(what: Misuse) -> (String, &'static str) {
             "blocks its whole thread until a timeout expires".to_owned(),
             "No other task can run while the thread is blocked. Use tokio::time::timeout(…).await.",
         ),
-        Misuse::Tokio(what) => (
-            format!("calls {what}, which needs a second thread"),
+        Misuse::Tokio(function) => (
+            format!("calls {function}, which needs a second thread"),
             "A server has only one thread, here and in the real cluster. Do the work inline. If it takes a long \
              time, call tokio::task::yield_now().await periodically so that other tasks can run.",
         ),

@@ -12,10 +12,10 @@ thread_local! {
     static COMMAND: RefCell<Option<String>> = RefCell::default();
 }
 
-/// Calls `act` and applies the plan to every run that it starts. Reports show `command` as the way to reproduce them.
-pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, act: impl FnOnce() -> T) -> T {
+/// Calls `action` and applies the plan to every run that it starts. Reports show `command` as the way to reproduce them.
+pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, action: impl FnOnce() -> T) -> T {
     let before = (PLAN.replace(plan.clone()), COMMAND.replace(command.map(str::to_owned)));
-    let result = act();
+    let result = action();
     PLAN.set(before.0);
     COMMAND.set(before.1);
     result

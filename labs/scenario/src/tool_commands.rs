@@ -27,7 +27,9 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
         .map(|tools| tools.play)
         .or(PLAY.get().copied())
         .context("this test target cannot play scripts")?;
-    let (mut file, mut trace, mut cores) = (None, None, None);
+    let mut file = None;
+    let mut trace = None;
+    let mut cores = None;
     parse_options(arguments, |option, value| match option {
         "--script" => set(&mut file, value),
         "--cores" => set(&mut cores, value),
@@ -43,8 +45,8 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
         None => Traces::Failing(trace_file::directory()),
     };
     let is_counterexample = text.starts_with(COUNTEREXAMPLE);
-    let work = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
-    let run = guard::guard(work, move || play(&text), Ok).unwrap_or_else(|error| Err(no_run_error(error)));
+    let options = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
+    let run = guard::guard(options, move || play(&text), Ok).unwrap_or_else(|error| Err(no_run_error(error)));
     let run = run.with_context(|| file.display().to_string())?;
     if let Some(message) = outdated_message(&run).filter(|_| is_counterexample) {
         bail!("{}: {message}", file.display());
@@ -54,19 +56,20 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
 
 /// Executes `retell SCENARIO SEED`.
 pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> anyhow::Result<()> {
-    let retell = tools.context("this test target cannot convert runs into scripts")?.to_script;
+    let to_script = tools.context("this test target cannot convert runs into scripts")?.to_script;
     let seed = seed.parse().map_err(|_| anyhow!("invalid seed `{seed}`; expected a whole number"))?;
-    let work = GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
+    let options =
+        GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
     let name = name.to_owned();
     let stuck = |_| bail!("the code got stuck, so the run cannot be converted into a script");
-    let script = guard::guard(work, move || retell(&name, seed), stuck).map_err(no_run_error)??;
+    let script = guard::guard(options, move || to_script(&name, seed), stuck).map_err(no_run_error)??;
     print(&Line::Retold { script })
 }
 
 /// Returns a message if the next step of a counterexample is not possible. That is not a bug: the code has changed
 /// since the counterexample was found.
-fn outdated_message(played: &Run) -> Option<String> {
-    match &played.ending {
+fn outdated_message(run: &Run) -> Option<String> {
+    match &run.ending {
         Ending::Expectation(unmet) if unmet.source == STEP_SOURCE => Some(format!(
             "this counterexample no longer applies, because the code behaves differently now ({}). Run \
              `cargo labs explore` to search for another one",
@@ -92,23 +95,26 @@ pub(crate) fn bounds(tools: Option<&Tools>) -> anyhow::Result<()> {
 /// Executes `explore --bounds TEXT [--digest yes] [--out DIR]`. Writes counterexamples to the directory.
 pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Result<()> {
     let explore = tools.context("this test target does not support explorations")?.explore;
-    let (mut bounds, mut out, mut digest) = (None, None, None);
+    let mut bounds = None;
+    let mut directory = None;
+    let mut digest = None;
     parse_options(arguments, |option, value| match option {
         "--bounds" => set(&mut bounds, value),
-        "--out" => set(&mut out, value),
+        "--out" => set(&mut directory, value),
         "--digest" => set(&mut digest, value),
         _ => false,
     })?;
     let bounds = bounds.context("explore needs --bounds TEXT")?;
-    let out = out.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
-    let explored = match search(explore, bounds.clone(), digest.is_some())? {
-        Ok(explored) => explored,
+    let directory = directory.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
+    let exploration = match search(explore, bounds.clone(), digest.is_some())? {
+        Ok(exploration) => exploration,
         Err((reached, stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &stuck))),
     };
     // Counterexamples for different bounds go in different files.
-    let numbers = || explored.bounds.replace('=', "").replace(' ', "-");
-    let file = if bounds == explored.name { bounds } else { format!("{}-{}", explored.name, numbers()) };
-    print(&Line::Explored(explored_line(explored, &out, &file)?))
+    let numbers = || exploration.bounds.replace('=', "").replace(' ', "-");
+    let file =
+        if bounds == exploration.name { bounds } else { format!("{}-{}", exploration.name, numbers()) };
+    print(&Line::Explored(explored_line(exploration, &directory, &file)?))
 }
 
 /// Runs the exploration and prints its progress. If the code under test gets stuck, returns the progress so far.
@@ -119,7 +125,7 @@ fn search(
 ) -> anyhow::Result<Result<Exploration, (ExplorationProgress, StuckThread)>> {
     let latest = Arc::new(Mutex::new(ExplorationProgress::default()));
     let last = latest.clone();
-    let searching = move || {
+    let run_search = move || {
         let mut progress = |reached: &ExplorationProgress| {
             labrpc_sim::report_progress();
             last.lock().unwrap_or_else(PoisonError::into_inner).clone_from(reached);
@@ -129,7 +135,7 @@ fn search(
         explore(&bounds, digest, &mut progress).map(Ok)
     };
     // Millions of states may need all of the machine's memory.
-    let work = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
+    let options = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
     // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
         Ending::Stuck(stuck) => Ok(Err(stuck)),
@@ -137,8 +143,8 @@ fn search(
     };
     // The stuck thread may hold this lock.
     let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
-    match guard::guard(work, searching, from_saved) {
-        Ok(explored) => Ok(explored?.map_err(with_progress)),
+    match guard::guard(options, run_search, from_saved) {
+        Ok(exploration) => Ok(exploration?.map_err(with_progress)),
         Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
         Err(error) => Err(no_run_error(error)),
     }
@@ -149,7 +155,7 @@ fn no_run_error(error: GuardError) -> anyhow::Error {
         GuardError::KitPanic(message) => {
             anyhow!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
         }
-        GuardError::Stuck(stuck) => anyhow!(stuck.sentence()),
+        GuardError::Stuck(stuck) => anyhow!(stuck.message()),
         GuardError::NoProgress(reason) => anyhow!("{reason}. If the machine was busy, try again"),
         GuardError::NotStarted => anyhow!(
             "the run was not started because stuck code from earlier runs is still holding too much memory"
@@ -158,37 +164,39 @@ fn no_run_error(error: GuardError) -> anyhow::Error {
 }
 
 /// Returns the result of an exploration in which the code under test got stuck.
-fn stuck_line(asked: &str, reached: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
-    let sentence = format!("{} {}", stuck.sentence(), stuck.remedy());
+fn stuck_line(bounds: &str, reached: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
+    let message = format!("{} {}", stuck.message(), stuck.remedy());
     ExploredLine {
-        name: asked.to_owned(),
-        bounds: asked.to_owned(),
+        name: bounds.to_owned(),
+        bounds: bounds.to_owned(),
         reached,
-        broken: Some(format!("termination (the handout): {}", sentence.trim_end_matches('.'))),
+        broken: Some(format!("termination (the handout): {}", message.trim_end_matches('.'))),
         ..ExploredLine::default()
     }
 }
 
 /// Returns the result of an exploration. Any counterexample is written to files named after `file`.
-fn explored_line(explored: Exploration, out: &Path, file: &str) -> anyhow::Result<ExploredLine> {
-    let Exploration { name, bounds, numbers, reached, found } = explored;
+fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyhow::Result<ExploredLine> {
+    let Exploration { name, bounds, numbers, reached, found: outcome } = exploration;
     let numbers = numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
-    match found {
+    match outcome {
         ExplorationOutcome::NoViolation if line.reached.steps == 0 => {
             line.unfinished = Some(
                 "nothing can happen within these bounds. Increase them, for example timeouts=2".to_owned(),
             );
         }
         ExplorationOutcome::NoViolation => line.covered = true,
-        ExplorationOutcome::Unfinished(why) => line.unfinished = Some(why),
+        ExplorationOutcome::Unfinished(reason) => line.unfinished = Some(reason),
         ExplorationOutcome::Violation { property, source, sentence, script, run } => {
-            let (file, trace) = (out.join(format!("{file}.script")), out.join(format!("{file}.jsonl")));
-            let head = format!(
+            let trace = directory.join(format!("{file}.jsonl"));
+            let file = directory.join(format!("{file}.script"));
+            let header = format!(
                 "{COUNTEREXAMPLE}{property} ({source}):\n# {sentence}.\n# To play it again: cargo labs play \
                  FILE\n"
             );
-            let written = std::fs::create_dir_all(out).and_then(|()| std::fs::write(&file, head + &script));
+            let written =
+                std::fs::create_dir_all(directory).and_then(|()| std::fs::write(&file, header + &script));
             written.with_context(|| format!("cannot write the counterexample to {}", file.display()))?;
             let run = judge(&file, *run, &Traces::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
@@ -218,15 +226,15 @@ fn judge(file: &Path, run: Run, traces: &Traces) -> RunLine {
     judge_finished_run(&scenario, run, &command, traces).into_line(&scenario, 0, true)
 }
 
-fn set(to: &mut Option<String>, value: &str) -> bool {
-    *to = Some(value.to_owned());
+fn set(slot: &mut Option<String>, value: &str) -> bool {
+    *slot = Some(value.to_owned());
     true
 }
 
-/// Parses options that each take a value. `take` stores an option, or returns false if it is unknown.
-fn parse_options(arguments: &[String], mut take: impl FnMut(&str, &str) -> bool) -> anyhow::Result<()> {
+/// Parses options that each take a value. `accept` stores an option, or returns false if it is unknown.
+fn parse_options(arguments: &[String], mut accept: impl FnMut(&str, &str) -> bool) -> anyhow::Result<()> {
     arguments.chunks(2).try_for_each(|pair| match pair {
-        [option, value] if take(option, value) => Ok(()),
+        [option, value] if accept(option, value) => Ok(()),
         [option, _] => bail!("unknown option {option}"),
         rest => bail!("{} needs a value", rest.join(" ")),
     })

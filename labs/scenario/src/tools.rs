@@ -7,13 +7,13 @@ use crate::scenario::Run;
 /// The functions that a test target offers.
 #[derive(Clone, Copy, Debug)]
 pub struct Tools {
-    /// Plays a script, given as text. Returns an error message if the script is invalid.
+    /// Plays a script, given as text. Returns an error if the script is invalid.
     pub play: Play,
     /// Returns the named sets of bounds.
     pub presets: fn() -> Vec<Preset>,
     /// Explores all runs within the given bounds.
     pub explore: Explore,
-    /// Runs a scenario with a seed and converts the run into a script. Returns an error message on failure.
+    /// Runs a scenario with a seed and converts the run into a script.
     pub to_script: fn(scenario: &str, seed: u64) -> anyhow::Result<String>,
     /// Starts a server in a separate process.
     pub answer: fn() -> RequestHandler,
@@ -22,7 +22,7 @@ pub struct Tools {
 /// Plays a script, given as text.
 pub type Play = fn(text: &str) -> anyhow::Result<Run>;
 
-/// Explores all runs within the bounds, which are given as text. Returns an error message if the text is invalid. With
+/// Explores all runs within the bounds, which are given as text. Returns an error if the text is invalid. With
 /// `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress` periodically.
 pub type Explore = fn(
     bounds: &str,

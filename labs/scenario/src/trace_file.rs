@@ -57,41 +57,42 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
         std::fs::create_dir_all(directory)?;
     }
     let lines = JsonLines::new(BufWriter::new(File::create(path)?), &run.header)?;
-    let ending = failure.and_then(failure_reason).map(|why| closing_records(&run.records, why));
-    let (kept, ending) = ending.unwrap_or((run.records.len(), Vec::new()));
-    lines.listen(|| run.records[..kept].iter().chain(&ending).for_each(labrpc::emit));
+    let ending = failure.and_then(failure_reason).map(|reason| closing_records(&run.records, reason));
+    let (kept_count, ending) = ending.unwrap_or((run.records.len(), Vec::new()));
+    lines.listen(|| run.records[..kept_count].iter().chain(&ending).for_each(labrpc::emit));
     lines.finish()
 }
 
 /// Returns why the run failed, or `None` if judging the trace finds that again, as it does for the kit's own rules.
 fn failure_reason(failure: &Failure) -> Option<Failed> {
-    let (sentence, rest) = (failure.sentence(), failure.lines.get(1..)?);
+    let message = failure.message();
+    let rest = failure.lines.get(1..)?;
     let witnesses = failure.witnesses().unwrap_or_default();
     let (sentence, expected) = match failure.kind {
         CauseKind::Rule if failure.rule.and_then(tracecheck::rule).is_some() => return None,
         // The location of a panic is more useful than the second sentence.
         CauseKind::Panic => {
-            let place = failure.place().map_or_else(String::new, |place| format!(" ({place})"));
-            (format!("{sentence}{place}"), None)
+            let location = failure.location().map_or_else(String::new, |location| format!(" ({location})"));
+            (format!("{message}{location}"), None)
         }
-        _ => (sentence.to_owned(), rest.first().map(|(_, text)| text.clone())),
+        _ => (message.to_owned(), rest.first().map(|(_, text)| text.clone())),
     };
     let witnesses = witnesses.iter().map(|witness| (witness.at, witness.note.clone())).collect();
     Some(Failed { sentence, expected, witnesses })
 }
 
 /// Returns how many records of a failed trace to keep, and the records to append to them.
-fn closing_records(records: &[Record], why: Failed) -> (usize, Vec<Record>) {
-    let ends = |record: &Record| matches!(record.event, Event::RunEnd { .. });
-    let kept = records.len() - usize::from(records.last().is_some_and(ends));
-    let last = records[..kept].iter().rev().find(|record| record.at.node == Node::Run);
+fn closing_records(records: &[Record], reason: Failed) -> (usize, Vec<Record>) {
+    let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
+    let kept_count = records.len() - usize::from(records.last().is_some_and(is_end));
+    let last = records[..kept_count].iter().rev().find(|record| record.at.node == Node::Run);
     let seq = last.map_or(0, |record| record.at.seq);
     let t_ns = records.last().map_or(0, |record| record.t_ns);
     let record = |seq, event| {
         let at = Stamp { node: Node::Run, inc: 1, seq };
         Record { at, t_ns, event, state: None, cause: None, clock: None }
     };
-    let failed = record(seq + 1, Event::RunFailed { why: Box::new(why) });
-    let end = record(seq + 2, Event::RunEnd { records: kept as u64 + 1, completed: false });
-    (kept, vec![failed, end])
+    let failed = record(seq + 1, Event::RunFailed { why: Box::new(reason) });
+    let end = record(seq + 2, Event::RunEnd { records: kept_count as u64 + 1, completed: false });
+    (kept_count, vec![failed, end])
 }

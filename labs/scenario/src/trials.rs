@@ -58,8 +58,8 @@ impl Seeds {
 /// Parses the command line. Exits on `--help` or invalid arguments.
 pub(crate) fn arguments() -> Arguments {
     // libtest also accepts both spellings.
-    let spelled = |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
-    let mut arguments = Arguments::from_iter(std::env::args_os().map(spelled));
+    let normalize = |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
+    let mut arguments = Arguments::from_iter(std::env::args_os().map(normalize));
     for name in arguments.filter.iter_mut().chain(&mut arguments.skip) {
         *name = crate::current_name(name).to_owned();
     }
@@ -77,7 +77,7 @@ pub(crate) fn unmatched_filter<'a>(
 }
 
 /// Runs the selected tests.
-pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<ExtraTest>) -> u8 {
+pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], extra_tests: Vec<ExtraTest>) -> u8 {
     if arguments.nocapture {
         output::show_prints();
     }
@@ -93,11 +93,11 @@ pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<Ex
         .iter()
         .copied()
         .map(|scenario| Trial::test(scenario.name, move || first_failure(&scenario, seeds).map_err(failure)));
-    let others = others.into_iter().map(|(name, test)| {
-        let told = name.clone();
-        Trial::test(name, move || supervisor::track_test(&told, None, test).map_err(failure))
+    let extra_tests = extra_tests.into_iter().map(|(name, test)| {
+        let label = name.clone();
+        Trial::test(name, move || supervisor::track_test(&label, None, test).map_err(failure))
     });
-    let results = libtest_mimic::run(arguments, scenarios.chain(others).collect());
+    let results = libtest_mimic::run(arguments, scenarios.chain(extra_tests).collect());
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
 }
 
@@ -139,18 +139,18 @@ fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> anyhow::Res
     let file = OpenOptions::new().create(true).append(true).open(&path);
     // Use a single write per line so that lines from different tests do not interleave.
     let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
-    written.map_err(|why| {
+    written.map_err(|error| {
         let path = Path::new(&path).display();
         anyhow!(
-"cannot write to {path} (set in RAFTLAB_HASHES): {why}. Choose another file or unset the variable."
+"cannot write to {path} (set in RAFTLAB_HASHES): {error}. Choose another file or unset the variable."
         )
     })
 }
 
 fn seeds_from_environment() -> anyhow::Result<Seeds> {
     let count = env_number("RAFTLAB_SEEDS")?;
-    let only = env_number("RAFTLAB_SEED")?;
-    match (count, only) {
+    let seed = env_number("RAFTLAB_SEED")?;
+    match (count, seed) {
         (Some(_), Some(_)) => {
             bail!(
                 "RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number of \

@@ -94,7 +94,7 @@ impl Drop for WatchGuard {
     }
 }
 
-/// Reads the limits from the environment. Returns an error message if a value is invalid.
+/// Reads the limits from the environment. Returns an error if a value is invalid.
 pub(crate) fn read_environment() -> anyhow::Result<()> {
     if let Some(report_delay) = env_number("RAFTLAB_PATIENCE", "seconds", 20)? {
         with_table(|table| table.report_delay = Duration::from_secs(report_delay));
@@ -166,7 +166,8 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
         }));
     });
     with_table(|table| {
-        let (number, next_report) = (table.next, table.report_delay);
+        let number = table.next;
+        let next_report = table.report_delay;
         table.next += 1;
         let now = Instant::now();
         let progress = (0, now, Duration::ZERO);
@@ -187,28 +188,28 @@ impl ActiveRun {
         }
         let turns = turns.load(Ordering::Relaxed);
         let cpu_time = monitor.as_ref().and_then(ThreadMonitor::cpu_time);
-        let (turns_before, since, cpu_before) = self.progress;
+        let (turns_before, last_progress, cpu_before) = self.progress;
         if turns != turns_before {
             self.progress = (turns, Instant::now(), cpu_time.unwrap_or_default());
             return;
         }
         let in_turn = turns % 2 == 1;
-        let turn = if in_turn { turn_limit(turn, *full_limits) } else { turn };
+
         let (turn, max_idle_time) = if in_turn {
-            (turn, max_idle_time)
+            (turn_limit(turn, *full_limits), max_idle_time)
         } else {
             (turn * CPU_FACTOR_BETWEEN_TURNS, max_idle_time * IDLE_FACTOR_BETWEEN_TURNS)
         };
-        let used = cpu_time.map(|cpu_time| cpu_time.saturating_sub(cpu_before));
+        let cpu_used = cpu_time.map(|cpu_time| cpu_time.saturating_sub(cpu_before));
         if let Some(monitor) = monitor
-            && used.is_some_and(|used| used >= turn)
+            && cpu_used.is_some_and(|cpu_used| cpu_used >= turn)
         {
             // The thread then reports itself as stuck.
             monitor.stop_loop();
         }
         // Even on a busy machine an infinite loop gets some CPU time, which is how it is detected.
-        let idle = used.is_none_or(|used| used < MIN_CPU_IF_ACTIVE);
-        if since.elapsed() >= max_idle_time && idle {
+        let is_idle = cpu_used.is_none_or(|cpu_used| cpu_used < MIN_CPU_IF_ACTIVE);
+        if last_progress.elapsed() >= max_idle_time && is_idle {
             let seconds = max_idle_time.as_secs();
             give_up(format!("The run made no progress for {seconds} s of real time and used no CPU time"));
         }
@@ -227,6 +228,6 @@ fn report(name: &str, seed: u64, elapsed: Duration) {
     );
 }
 
-fn with_table<T>(act: impl FnOnce(&mut Table) -> T) -> T {
-    act(&mut TABLE.lock().unwrap_or_else(PoisonError::into_inner))
+fn with_table<T>(action: impl FnOnce(&mut Table) -> T) -> T {
+    action(&mut TABLE.lock().unwrap_or_else(PoisonError::into_inner))
 }

@@ -69,24 +69,30 @@ fn judged_boxed(
     let limit = options.limit.min(watchdog::max_virtual_time());
     let sim = Sim::new(header.run.seed, Options { plan: thread_plan::current(), limit, ..options });
     sim.links(&link);
-    let (watching, found, shown) = (judge.clone(), violation.clone(), header.clone());
+    let shared_judge = judge.clone();
+    let shared_violation = violation.clone();
+    let shared_header = header.clone();
     sim.watch(move |record: &Record| {
         count(record);
         if let Event::Printed { by, line } = &record.event {
-            output::show(&shown, record.t_ns, *by, line);
+            output::show(&shared_header, record.t_ns, *by, line);
         }
-        Judge::observe_shared(&watching, record, &found)
+        Judge::observe_shared(&shared_judge, record, &shared_violation)
     });
-    let (stuck, its_judge, its_header) = (sim.clone(), judge.clone(), header.clone());
-    guard::set_rescue(move || salvage_run(&stuck, &its_judge, its_header));
+    let rescue_sim = sim.clone();
+    let rescue_judge = judge.clone();
+    let rescue_header = header.clone();
+    guard::set_rescue(move || salvage_run(&rescue_sim, &rescue_judge, rescue_header));
     let unmet: Rc<RefCell<Option<Expectation>>> = Rc::default();
-    let (in_world, to) = (sim.clone(), unmet.clone());
-    let (outcome, finished) = sim.run(async move { *to.borrow_mut() = main(in_world).await.err() });
+    let main_sim = sim.clone();
+    let unmet_slot = unmet.clone();
+    let (outcome, recording) = sim.run(async move { *unmet_slot.borrow_mut() = main(main_sim).await.err() });
     guard::clear_rescue();
-    let ended_elsewhere = process::take_ending().filter(|_| violation.borrow().is_none());
-    let ending = ended_elsewhere.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
+    let process_ending = process::take_ending().filter(|_| violation.borrow().is_none());
+    let ending = process_ending.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
     let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
-    let (counters, trouble) = (sim.counters(), sim.fault_log());
+    let counters = sim.counters();
+    let trouble = sim.fault_log();
     let virtual_ns = sim.now().as_nanos() as u64;
     drop(sim);
     let judge =
@@ -94,7 +100,7 @@ fn judged_boxed(
     Run {
         verdicts: judge.finish(end),
         header,
-        records: finished.records,
+        records: recording.records,
         ending,
         virtual_ns,
         rpcs: counters.rpcs,

@@ -15,6 +15,7 @@ mod shrinks;
 mod tools;
 mod trials;
 
+use scenario::line::{Line, RunLine};
 use std::path::Path;
 use std::process::{Command, ExitCode, Output};
 
@@ -24,27 +25,25 @@ fn main() -> ExitCode {
         Ok("tools") => return scenario::main_with(&fake::scenarios(), Vec::new(), Some(&tools::FAKE_TOOLS)),
         #[cfg(target_os = "linux")]
         Ok("processes") => {
-            return scenario::main_with(
-                &processes::suite::scenarios(),
-                Vec::new(),
-                Some(&processes::suite::TOOLS),
-            );
+            use processes::suite;
+            return scenario::main_with(&suite::scenarios(), Vec::new(), Some(&suite::TOOLS));
         }
         Ok("troubled") => return scenario::main(&fake::shrinkable_scenarios(), Vec::new()),
         Ok(_) => return scenario::main(&fake::scenarios(), Vec::new()),
         Err(_) => {}
     }
-    let tests = trials::TESTS
-        .iter()
-        .chain(reports::TESTS)
-        .chain(machine::TESTS)
-        .chain(endings::TESTS)
-        .chain(habits::TESTS)
-        .chain(shrinks::TESTS)
-        .chain(tools::TESTS);
-    #[cfg(target_os = "linux")]
-    let tests = tests.chain(processes::TESTS);
-    scenario::main(&[], tests.map(test_list::extra_test).collect())
+    let tests = [
+        trials::TESTS,
+        reports::TESTS,
+        machine::TESTS,
+        endings::TESTS,
+        habits::TESTS,
+        shrinks::TESTS,
+        tools::TESTS,
+        #[cfg(target_os = "linux")]
+        processes::TESTS,
+    ];
+    scenario::main(&[], tests.concat().iter().map(test_list::extra_test).collect())
 }
 
 /// Runs the fake suite with the given arguments and environment variables.
@@ -56,15 +55,43 @@ fn run_fake_suite(arguments: &[&str], environment: &[(&str, &str)], traces: &Pat
 fn command(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("a running program has a path"));
     command.args(arguments).env("RAFTLAB_FAKE", "1").env("RAFTLAB_TRACE_DIR", traces);
+    for name in ["SEED", "SEEDS", "PATIENCE", "HASHES", "UNPROTECTED"] {
+        command.env_remove(format!("RAFTLAB_{name}"));
+    }
+    command.env_remove("RUST_BACKTRACE").envs(environment.iter().copied());
     command
-        .env_remove("RAFTLAB_SEED")
-        .env_remove("RAFTLAB_SEEDS")
-        .env_remove("RAFTLAB_PATIENCE")
-        .env_remove("RAFTLAB_HASHES")
-        .env_remove("RAFTLAB_UNPROTECTED")
-        .env_remove("RUST_BACKTRACE");
-    command.envs(environment.iter().copied());
-    command
+}
+
+/// Returns the runs that the fake suite has reported in machine mode. There must be at least one.
+fn reported_runs(output: &Output) -> Vec<RunLine> {
+    let stdout = text(&output.stdout);
+    let runs = stdout.lines().filter_map(|line| match serde_json::from_str(line) {
+        Ok(Line::Run(run)) => Some(run),
+        _ => None,
+    });
+    let runs: Vec<RunLine> = runs.collect();
+    assert!(!runs.is_empty(), "{}{stdout}", text(&output.stderr));
+    runs
+}
+
+/// Compares a text with a file of this crate, or updates the file if `RAFTLAB_UPDATE_GOLDEN` is set.
+fn assert_golden(file: &str, actual: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
+        return std::fs::write(path, actual).expect("the golden file is writable");
+    }
+    let expected = std::fs::read_to_string(path).expect("the golden file exists");
+    let difference = expected.lines().zip(actual.lines()).find(|(expected, actual)| expected != actual);
+    assert!(
+        expected == actual,
+        "{file} differs from the output: {difference:?}. Review the difference, and accept it with \
+         RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario"
+    );
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is missing in {text}");
 }
 
 fn text(bytes: &[u8]) -> String {

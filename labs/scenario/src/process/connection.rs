@@ -42,10 +42,10 @@ thread_local! {
 /// ready.
 pub(crate) fn use_cores(socket: &str) -> anyhow::Result<()> {
     let started = Instant::now();
-    while let Err(why) = UnixStream::connect(socket) {
+    while let Err(error) = UnixStream::connect(socket) {
         if started.elapsed() > CONNECT_TIMEOUT {
             bail!(
-                "cannot connect to {socket}: {why}. Start the program first: PROGRAM --raftlab cores \
+                "cannot connect to {socket}: {error}. Start the program first: PROGRAM --raftlab cores \
                  {socket}"
             );
         }
@@ -69,10 +69,10 @@ pub fn connect(seed: u64) -> Option<RequestHandler> {
     let seed = Stream::new(seed, &format!("process {number}")).draw(0..=u64::MAX);
     let mut connection = match UnixStream::connect(socket) {
         Ok(stream) => Connection { stream, reader: Reader::default() },
-        Err(why) => give_up(format!("Cannot start a process for a server: {why}")),
+        Err(error) => give_up(format!("Cannot start a process for a server: {error}")),
     };
-    if let Err(why) = connection.begin(seed) {
-        connection.fail(&why);
+    if let Err(error) = connection.begin(seed) {
+        connection.fail(&error);
     }
     Some(Box::new(move |request| connection.send_request(request)))
 }
@@ -87,7 +87,7 @@ impl Connection {
         let timeout = Some(watchdog::response_timeout());
         self.stream.set_read_timeout(timeout)?;
         self.stream.set_write_timeout(timeout)?;
-        let cpu = CPU.with(|it| *it.get_or_init(cpu::pin_to_current)).map_or(u64::MAX, |it| it as u64);
+        let cpu = CPU.with(|cpu| *cpu.get_or_init(cpu::pin_to_current)).map_or(u64::MAX, |cpu| cpu as u64);
         frame::send(&self.stream, frame::BEGIN, &[&seed.to_le_bytes(), &cpu.to_le_bytes()])
     }
 
@@ -95,16 +95,16 @@ impl Connection {
         let (node, now) = current_turn().unwrap_or((Node::Run, 0));
         let cpu_time = watchdog::max_turn_cpu(guard::has_full_limits()).as_micros() as u64;
         // Only explorations call this outside of a server's turn.
-        let (now, cpu_time) =
-            (now.to_le_bytes(), if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time });
-        let sent = frame::send(&self.stream, frame::REQUEST, &[&now, &cpu_time.to_le_bytes(), request]);
+        let cpu_time = if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time };
+        let pieces = [&now.to_le_bytes(), &cpu_time.to_le_bytes(), request];
+        let sent = frame::send(&self.stream, frame::REQUEST, &pieces);
         let mut printed = 0;
         // The process may have sent its exit reason before it exited.
         let mut next =
-            || self.reader.next(&self.stream).map_err(|why| sent.as_ref().err().map_or(why, clone_error));
+            || self.reader.next(&self.stream).map_err(|error| sent.as_ref().err().map_or(error, clone_error));
         loop {
             match next() {
-                Ok((frame::RESPONSE, answer)) => return answer,
+                Ok((frame::RESPONSE, response)) => return response,
                 Ok((frame::PRINTED, text)) if printed < MAX_PRINTED_BYTES => {
                     printed += text.len();
                     labrpc::print(format_args!("{}", String::from_utf8_lossy(&text)), true);
@@ -114,13 +114,13 @@ impl Connection {
                     Err(_) => end_as_lost("reported its exit in an unknown format"),
                 },
                 Ok(_) => end_as_lost("sent an invalid response"),
-                Err(why) => self.fail(&why),
+                Err(error) => self.fail(&error),
             }
         }
     }
 
-    fn fail(&self, why: &std::io::Error) -> ! {
-        match why.kind() {
+    fn fail(&self, error: &std::io::Error) -> ! {
+        match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut if !guard::has_full_limits() => give_up(format!(
                 "A server's process did not respond for {} s",
                 watchdog::response_timeout().as_secs()
@@ -137,8 +137,8 @@ fn clone_error(error: &std::io::Error) -> std::io::Error {
 }
 
 /// Ends this run without judging it.
-fn give_up(sentence: String) -> ! {
-    guard::give_up(sentence);
+fn give_up(reason: String) -> ! {
+    guard::give_up(reason);
     std::panic::resume_unwind(Box::new("the run is abandoned"))
 }
 
@@ -149,31 +149,31 @@ fn end(ending: Ending) -> ! {
     std::panic::resume_unwind(Box::new("the code ended its process"))
 }
 
-fn end_as_lost(how: &'static str) -> ! {
-    end(Ending::ProcessLost { turn: current_turn(), how })
+fn end_as_lost(description: &'static str) -> ! {
+    end(Ending::ProcessLost { turn: current_turn(), how: description })
 }
 
 /// Ends this run with the outcome that the server's process reported.
-fn end_as_reported(how: Termination) -> ! {
+fn end_as_reported(termination: Termination) -> ! {
     let (node, t_ns) = current_turn().unwrap_or((Node::Run, 0));
-    end(match how {
+    end(match termination {
         Termination::NotImplemented { what, place } => {
             Ending::Aborted(Abort::NotImplemented(NotImplemented { what, place }))
         }
         Termination::Panicked { message, place } => {
             Ending::Aborted(Abort::Panic { node, t_ns, message, place })
         }
-        Termination::Misused { what, place } => {
-            let what = match what {
+        Termination::Misused { what: misuse, place } => {
+            let misuse = match misuse {
                 Misuse::Sleep(time) => ThreadMisuse::Sleep(time),
                 Misuse::Thread => ThreadMisuse::Thread,
                 Misuse::Wait => ThreadMisuse::Wait,
             };
-            let what = labrpc_sim::Misuse::Thread(what);
-            Ending::Aborted(Abort::Misused { node, t_ns, what, place })
+            let misuse = labrpc_sim::Misuse::Thread(misuse);
+            Ending::Aborted(Abort::Misused { node, t_ns, what: misuse, place })
         }
-        Termination::Stuck { why, place, functions } => {
-            let why = match why {
+        Termination::Stuck { reason, location, functions } => {
+            let reason = match reason {
                 Stuck::Loop if !endless_loops::is_endless(functions, guard::has_full_limits()) => {
                     give_up("A single turn used too much CPU time".to_owned())
                 }
@@ -183,9 +183,11 @@ fn end_as_reported(how: Termination) -> ! {
                 Stuck::Stack => WhyStuck::Stack,
                 Stuck::Exit => WhyStuck::Exit,
                 // The text is leaked, but at most once per run, and its length is bounded.
-                Stuck::Signal(how) => WhyStuck::Signal(how.chars().take(200).collect::<String>().leak()),
+                Stuck::Signal(signal) => {
+                    WhyStuck::Signal(signal.chars().take(200).collect::<String>().leak())
+                }
             };
-            Ending::Stuck(StuckThread { why, turn: current_turn(), place })
+            Ending::Stuck(StuckThread { reason, turn: current_turn(), location })
         }
     })
 }

@@ -8,7 +8,7 @@ use nix::unistd::Pid;
 
 /// Pins this thread to its current CPU and returns the number of that CPU, or `None` if that is not possible.
 pub(super) fn pin_to_current() -> Option<usize> {
-    sched_getcpu().ok().filter(|here| pin_to(*here))
+    sched_getcpu().ok().filter(|cpu| pin_to(*cpu))
 }
 
 /// Pins this thread to `cpu`. Returns false if that is not permitted; the thread can then run on any CPU, which is

@@ -24,7 +24,7 @@ pub(super) const PRINTED: u8 = 3;
 pub(super) const ENDED: u8 = 4;
 
 /// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the receiver.
-pub(super) fn send(mut to: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Result<()> {
+pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Result<()> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     if length > MAX_CONTENT_BYTES {
         return Err(too_long());
@@ -33,7 +33,7 @@ pub(super) fn send(mut to: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Resul
     frame.extend_from_slice(&(length as u32).to_le_bytes());
     frame.push(kind);
     pieces.iter().for_each(|piece| frame.extend_from_slice(piece));
-    to.write_all(&frame)
+    stream.write_all(&frame)
 }
 
 fn too_long() -> io::Error {
@@ -55,20 +55,20 @@ impl Default for Reader {
 
 impl Reader {
     /// Returns the kind and payload of the next frame.
-    pub(super) fn next(&mut self, mut from: &UnixStream) -> io::Result<(u8, Vec<u8>)> {
+    pub(super) fn next(&mut self, mut stream: &UnixStream) -> io::Result<(u8, Vec<u8>)> {
         loop {
-            if let Some((head, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
-                let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
+            if let Some((header, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
+                let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
                 if length > MAX_CONTENT_BYTES {
                     return Err(too_long());
                 }
                 if let Some(content) = rest.get(..length) {
-                    let frame = (head[4], content.to_vec());
+                    let frame = (header[4], content.to_vec());
                     self.received.drain(..HEADER_BYTES + length);
                     return Ok(frame);
                 }
             }
-            match from.read(&mut self.chunk) {
+            match stream.read(&mut self.chunk) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(count) => self.received.extend_from_slice(&self.chunk[..count]),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -84,7 +84,7 @@ pub(super) enum Termination {
     NotImplemented { what: String, place: String },
     Panicked { message: String, place: String },
     Misused { what: Misuse, place: Option<String> },
-    Stuck { why: Stuck, place: Option<String>, functions: Vec<String> },
+    Stuck { reason: Stuck, location: Option<String>, functions: Vec<String> },
 }
 
 /// [`labrpc_interpose::Misuse`] in a serializable form.

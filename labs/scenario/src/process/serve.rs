@@ -11,35 +11,36 @@ use std::time::Duration;
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Serves connections until the parent process exits.
-pub(crate) fn serve(socket: &str, answer: fn() -> RequestHandler) -> anyhow::Result<()> {
-    let listener = UnixListener::bind(socket)
-        .map_err(|why| anyhow!("cannot listen on {socket}: {why}. Choose a path that does not exist yet"))?;
-    let starter = parent_id();
+pub(crate) fn serve(socket: &str, new_handler: fn() -> RequestHandler) -> anyhow::Result<()> {
+    let listener = UnixListener::bind(socket).map_err(|error| {
+        anyhow!("cannot listen on {socket}: {error}. Choose a path that does not exist yet")
+    })?;
+    let parent = parent_id();
     // This thread only sleeps and polls, so it holds no lock when the other thread forks. The other thread has the same
     // stack size as the threads that execute runs, and has not generated any hash map keys.
     let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
-    let serving = std::thread::Builder::new().name(name).spawn(move || accept(&listener, answer));
-    let serving = serving.context("cannot start a thread")?;
-    while parent_id() == starter && !serving.is_finished() {
+    let acceptor = std::thread::Builder::new().name(name).spawn(move || accept(&listener, new_handler));
+    let acceptor = acceptor.context("cannot start a thread")?;
+    while parent_id() == parent && !acceptor.is_finished() {
         std::thread::sleep(PARENT_CHECK_INTERVAL);
         reap_children();
     }
     // If the file cannot be removed, the next program to use this path reports the error.
     let _ = std::fs::remove_file(socket);
-    if !serving.is_finished() {
+    if !acceptor.is_finished() {
         return Ok(());
     }
-    serving.join().unwrap_or_else(|_| bail!("the thread that accepts connections panicked"))
+    acceptor.join().unwrap_or_else(|_| bail!("the thread that accepts connections panicked"))
 }
 
 /// Accepts connections until an error occurs.
-fn accept(listener: &UnixListener, answer: fn() -> RequestHandler) -> anyhow::Result<()> {
+fn accept(listener: &UnixListener, new_handler: fn() -> RequestHandler) -> anyhow::Result<()> {
     server_process::prepare();
     loop {
         let (stream, _) = listener.accept().context("cannot accept connections")?;
-        if let Err(why) = fork_server(stream, answer) {
+        if let Err(error) = fork_server(stream, new_handler) {
             // The other side notices that the connection has closed.
-            eprintln!("error: cannot start a process for a server: {why}");
+            eprintln!("error: cannot start a process for a server: {error}");
         }
         reap_children();
     }
@@ -50,6 +51,6 @@ fn reap_children() {
     while waitpid(None, Some(WaitPidFlag::WNOHANG)).is_ok_and(|status| status != WaitStatus::StillAlive) {}
 }
 
-fn fork_server(stream: UnixStream, answer: fn() -> RequestHandler) -> std::io::Result<()> {
-    if labrpc_interpose::fork()? { server_process::run(stream, answer) } else { Ok(()) }
+fn fork_server(stream: UnixStream, new_handler: fn() -> RequestHandler) -> std::io::Result<()> {
+    if labrpc_interpose::fork()? { server_process::run(stream, new_handler) } else { Ok(()) }
 }

@@ -45,9 +45,9 @@ pub(super) fn prepare() {
 }
 
 /// Runs a server, and then exits this process.
-pub(super) fn run(stream: UnixStream, answer: fn() -> RequestHandler) -> ! {
+pub(super) fn run(stream: UnixStream, new_handler: fn() -> RequestHandler) -> ! {
     // An error closes the connection, and the other side reports it.
-    let _ = serve_requests(CLIENT.get_or_init(|| stream), answer);
+    let _ = serve_requests(CLIENT.get_or_init(|| stream), new_handler);
     exit_now()
 }
 
@@ -57,70 +57,71 @@ fn exit_now() -> ! {
     labrpc_interpose::end_program(0)
 }
 
-fn serve_requests(stream: &UnixStream, answer: fn() -> RequestHandler) -> std::io::Result<()> {
+fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> std::io::Result<()> {
     setrlimit(Resource::RLIMIT_CPU, MAX_CPU_SECONDS, MAX_CPU_SECONDS)?;
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
     let notify = SigevNotify::SigevSignal { signal: Signal::SIGURG, si_value: 0 };
     let mut timer = Timer::new(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID, SigEvent::new(notify))?;
     let mut reader = Reader::default();
-    let (_, begin) = reader.next(stream)?;
-    cpu::pin_to(usize::try_from(read_u64(&begin, 8)).unwrap_or(usize::MAX));
+    let (_, begin_frame) = reader.next(stream)?;
+    cpu::pin_to(usize::try_from(read_u64(&begin_frame, 8)).unwrap_or(usize::MAX));
     let limits = Limits { memory: guard::MAX_MEMORY, lock_wait: watchdog::lock_wait() };
-    let _protected = labrpc_interpose::protect(read_u64(&begin, 0), limits, on_stuck);
-    let mut answer = answer();
+    let _protected = labrpc_interpose::protect(read_u64(&begin_frame, 0), limits, on_stuck);
+    let mut handler = new_handler();
     loop {
         let (_, request) = reader.next(stream)?;
         labrpc_interpose::set_now(read_u64(&request, 0));
         let cpu_time = Duration::from_micros(read_u64(&request, 8));
         let expiration = Expiration::IntervalDelayed(cpu_time.into(), SIGNAL_INTERVAL.into());
         timer.set(expiration, TimerSetTimeFlags::empty())?;
-        let answered = labrpc_sim::run_standalone(|| answer(request.get(16..).unwrap_or_default()));
+        let result = labrpc_sim::run_standalone(|| handler(request.get(16..).unwrap_or_default()));
         send_prints();
-        match answered {
+        match result {
             Ok(bytes) => frame::send(stream, frame::RESPONSE, &[&bytes])?,
             Err(abort) => return send_termination(&termination_for(abort)),
         }
     }
 }
 
-fn read_u64(bytes: &[u8], at: usize) -> u64 {
-    bytes.get(at..).and_then(|bytes| bytes.first_chunk()).map_or(0, |bytes| u64::from_le_bytes(*bytes))
+fn read_u64(bytes: &[u8], offset: usize) -> u64 {
+    bytes.get(offset..).and_then(|bytes| bytes.first_chunk()).map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
 fn termination_for(abort: Abort) -> Termination {
     match abort {
         Abort::NotImplemented(stub) => Termination::NotImplemented { what: stub.what, place: stub.place },
         Abort::Panic { message, place, .. } => Termination::Panicked { message, place },
-        Abort::Misused { what: labrpc_sim::Misuse::Thread(what), place, .. } => {
-            let what = match what {
+        Abort::Misused { what: labrpc_sim::Misuse::Thread(misuse), place, .. } => {
+            let misuse = match misuse {
                 ThreadMisuse::Sleep(time) => Misuse::Sleep(time),
                 ThreadMisuse::Thread => Misuse::Thread,
                 ThreadMisuse::Wait => Misuse::Wait,
             };
-            Termination::Misused { what, place }
+            Termination::Misused { what: misuse, place }
         }
         other => Termination::Panicked { message: format!("{other:?}"), place: String::new() },
     }
 }
 
-fn send_termination(end: &Termination) -> std::io::Result<()> {
-    CLIENT.get().map_or(Ok(()), |client| frame::send(client, frame::ENDED, &[&encode(end)]))
+fn send_termination(termination: &Termination) -> std::io::Result<()> {
+    CLIENT.get().map_or(Ok(()), |client| frame::send(client, frame::ENDED, &[&encode(termination)]))
 }
 
 /// Called on the stuck thread. Exits the process.
-fn on_stuck(why: StuckThread, backtrace: Backtrace) {
-    let why = match why {
+fn on_stuck(reason: StuckThread, backtrace: Backtrace) {
+    let reason = match reason {
         StuckThread::Loop => Stuck::Loop,
         StuckThread::Lock => Stuck::Lock,
         StuckThread::Memory => Stuck::Memory,
         StuckThread::Stack => Stuck::Stack,
         StuckThread::Exit => Stuck::Exit,
-        StuckThread::Signal(how) => Stuck::Signal(how.to_owned()),
+        StuckThread::Signal(signal) => Stuck::Signal(signal.to_owned()),
     };
-    let (place, functions) = (labrpc_sim::find_location(&backtrace), labrpc_sim::find_functions(&backtrace));
+    let location = labrpc_sim::find_location(&backtrace);
+    let functions = labrpc_sim::find_functions(&backtrace);
     send_prints();
     // If this fails, the receiver is gone.
-    let _ = send_termination(&Termination::Stuck { why, place, functions });
+    let _ = send_termination(&Termination::Stuck { reason, location, functions });
     exit_now()
 }
 
@@ -131,12 +132,12 @@ fn capture_print(text: Arguments<'_>) -> bool {
     // Formatting the text may itself print.
     let text = text.to_string();
     PRINTED_BYTES.set(PRINTED_BYTES.get() + text.len());
-    let full = PRINTED.with_borrow_mut(|printed| {
+    let is_full = PRINTED.with_borrow_mut(|printed| {
         // Writing to a string cannot fail.
         let _ = printed.write_str(&text);
         printed.len() > PRINT_BUFFER_BYTES
     });
-    if full {
+    if is_full {
         send_prints();
     }
     true
@@ -144,7 +145,8 @@ fn capture_print(text: Arguments<'_>) -> bool {
 
 fn send_prints() {
     // The buffer may be borrowed if the code got stuck while it was printing.
-    let printed = PRINTED.with(|printed| printed.try_borrow_mut().map(|mut it| std::mem::take(&mut *it)));
+    let printed =
+        PRINTED.with(|printed| printed.try_borrow_mut().map(|mut buffer| std::mem::take(&mut *buffer)));
     if let (Ok(printed), Some(client)) = (printed, CLIENT.get())
         && !printed.is_empty()
     {

@@ -20,6 +20,6 @@ pub(crate) fn use_cores(_socket: &str) -> anyhow::Result<()> {
     bail!(UNSUPPORTED_MESSAGE)
 }
 
-pub(crate) fn serve(_socket: &str, _answer: fn() -> RequestHandler) -> anyhow::Result<()> {
+pub(crate) fn serve(_socket: &str, _new_handler: fn() -> RequestHandler) -> anyhow::Result<()> {
     bail!(UNSUPPORTED_MESSAGE)
 }

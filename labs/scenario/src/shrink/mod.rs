@@ -35,14 +35,14 @@ const CONTROL_SEEDS: u64 = 20;
 struct Attempt {
     /// The key of the failure. `None` if the run passed.
     key: Option<String>,
-    sentence: String,
+    message: String,
     events: u64,
     virtual_ns: u64,
     trouble: FaultLog,
 }
 
 impl Attempt {
-    fn extent(&self) -> RunSize {
+    fn size(&self) -> RunSize {
         RunSize {
             events: self.events,
             virtual_ns: self.virtual_ns,
@@ -54,8 +54,8 @@ impl Attempt {
 }
 
 /// Returns the clients that a plan may omit. In some scenarios, client 0 belongs to the kit.
-fn clients(trouble: &FaultLog) -> Vec<u32> {
-    trouble.clients.iter().copied().filter(|client| *client > 0).collect()
+fn clients(fault_log: &FaultLog) -> Vec<u32> {
+    fault_log.clients.iter().copied().filter(|client| *client > 0).collect()
 }
 
 /// Shrinks the scenario's run for `seed`, using at most `budget` runs. After each run, `progress` receives the number
@@ -73,7 +73,7 @@ pub(crate) fn shrink(
     let Some(original) = try_plan(scenario, seed, &Plan::default()) else {
         bail!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name);
     };
-    let broken_in_any_run =
+    let is_plan_independent =
         matches!(kind, CauseKind::Rule | CauseKind::Panic | CauseKind::Misused | CauseKind::Livelock);
     let mut search = Search {
         scenario,
@@ -81,14 +81,14 @@ pub(crate) fn shrink(
         controls: Vec::new(),
         budget,
         runs: 3,
-        known: BTreeMap::new(),
+        cache: BTreeMap::new(),
         plan: Plan::default(),
         best: original.clone(),
         original_events: original.events,
         progress,
     };
     let mut note = None;
-    if broken_in_any_run || search.find_controls() {
+    if is_plan_independent || search.find_controls() {
         search.search();
     } else {
         note = Some(format!(
@@ -106,9 +106,9 @@ pub(crate) fn shrink(
         scenario: scenario.name.to_owned(),
         seed,
         key: original.key.clone().unwrap_or_default(),
-        sentence: best.sentence.clone(),
-        before: original.extent(),
-        after: best.extent(),
+        sentence: best.message.clone(),
+        before: original.size(),
+        after: best.size(),
         plan,
         faults,
         runs: runs + 2,
@@ -155,7 +155,7 @@ fn try_plan(scenario: &Scenario, seed: u64, plan: &Plan) -> Option<Attempt> {
     let failure = judge::failure(scenario, &run);
     Some(Attempt {
         key: failure.as_ref().map(failure_key::from_failure),
-        sentence: failure.map_or_else(String::new, |failure| failure.sentence().to_owned()),
+        message: failure.map_or_else(String::new, |failure| failure.message().to_owned()),
         events: run.records.len() as u64,
         virtual_ns: run.virtual_ns,
         trouble: run.trouble,
@@ -170,7 +170,7 @@ struct Search<'a> {
     budget: u64,
     runs: u64,
     /// The results of all plans tried so far; `None` for a rejected plan.
-    known: BTreeMap<Plan, Option<Attempt>>,
+    cache: BTreeMap<Plan, Option<Attempt>>,
     /// The best plan so far. `best` is the result of its run.
     plan: Plan,
     best: Attempt,
@@ -187,7 +187,7 @@ impl Search<'_> {
         }
         for seed in (self.seed.saturating_add(1)..).take(CONTROL_SEEDS as usize) {
             self.runs += 1;
-            if try_plan(self.scenario, seed, &Plan::default()).is_some_and(|tried| tried.key.is_none()) {
+            if try_plan(self.scenario, seed, &Plan::default()).is_some_and(|attempt| attempt.key.is_none()) {
                 self.controls.push(seed);
             }
             if self.controls.len() == MAX_CONTROLS {
@@ -213,45 +213,50 @@ impl Search<'_> {
     }
 
     fn reduce_clients(&mut self) {
-        let (all, plan) = (clients(&self.best.trouble), self.plan.clone());
-        let with = |kept: &[u32]| {
-            let idle: BTreeSet<u32> = all.iter().copied().filter(|client| !kept.contains(client)).collect();
+        let candidates = clients(&self.best.trouble);
+        let plan = self.plan.clone();
+        let plan_with = |kept: &[u32]| {
+            let idle: BTreeSet<u32> =
+                candidates.iter().copied().filter(|client| !kept.contains(client)).collect();
             Plan { idle_clients: &plan.idle_clients | &idle, ..plan.clone() }
         };
-        let kept = ddmin(&all, |kept| self.evaluate(&with(kept)).is_some());
-        self.adopt(with(&kept));
+        let kept = ddmin(&candidates, |kept| self.evaluate(&plan_with(kept)).is_some());
+        self.adopt(plan_with(&kept));
     }
 
     fn reduce_faults(&mut self) {
-        let all: Vec<u64> = self.best.trouble.faults.iter().map(|fault| fault.number).collect();
+        let numbers: Vec<u64> = self.best.trouble.faults.iter().map(|fault| fault.number).collect();
         let plan = self.plan.clone();
-        self.minimize(&all, |faults| Plan { faults: Some(faults), ..plan.clone() });
+        self.minimize(&numbers, |faults| Plan { faults: Some(faults), ..plan.clone() });
     }
 
     fn reduce_losses(&mut self) {
-        let all: Vec<u64> = self.best.trouble.losses.iter().map(|loss| loss.number).collect();
+        let numbers: Vec<u64> = self.best.trouble.losses.iter().map(|loss| loss.number).collect();
         let plan = self.plan.clone();
-        self.minimize(&all, |losses| Plan { losses: Some(losses), ..plan.clone() });
+        self.minimize(&numbers, |losses| Plan { losses: Some(losses), ..plan.clone() });
     }
 
     /// Keeps only the faults or losses needed to reproduce the failure.
-    fn minimize(&mut self, all: &[u64], with: impl Fn(BTreeSet<u64>) -> Plan) {
-        let with = |kept: &[u64]| with(kept.iter().copied().collect());
+    fn minimize(&mut self, numbers: &[u64], plan_with: impl Fn(BTreeSet<u64>) -> Plan) {
+        let plan_with = |kept: &[u64]| plan_with(kept.iter().copied().collect());
         // Faults that have no effect are numbered too, but are not listed, so the plan with all listed faults must be
         // tried first.
-        if all.is_empty() || self.evaluate(&with(all)).is_none() {
+        if numbers.is_empty() || self.evaluate(&plan_with(numbers)).is_none() {
             return;
         }
-        let kept = ddmin(all, |kept| self.evaluate(&with(kept)).is_some());
-        self.adopt(with(&kept));
+        let kept = ddmin(numbers, |kept| self.evaluate(&plan_with(kept)).is_some());
+        self.adopt(plan_with(&kept));
     }
 
     fn shorten_waits(&mut self) {
-        let longest = self.plan.wait_ms.unwrap_or(u64::MAX);
-        for wait_ms in WAITS_MS.into_iter().filter(|wait_ms| *wait_ms < longest) {
+        let max_wait_ms = self.plan.wait_ms.unwrap_or(u64::MAX);
+        for wait_ms in WAITS_MS.into_iter().filter(|wait_ms| *wait_ms < max_wait_ms) {
             let plan = Plan { wait_ms: Some(wait_ms), ..self.plan.clone() };
-            let (tried, best) = (self.evaluate(&plan), &self.best);
-            if tried.is_some_and(|tried| tried.virtual_ns < best.virtual_ns && tried.events < best.events) {
+            let attempt = self.evaluate(&plan);
+            let best = &self.best;
+            if attempt
+                .is_some_and(|attempt| attempt.virtual_ns < best.virtual_ns && attempt.events < best.events)
+            {
                 self.adopt(plan);
                 return;
             }
@@ -260,8 +265,9 @@ impl Search<'_> {
 
     /// Adopts `plan` as the best plan if it is accepted.
     fn adopt(&mut self, plan: Plan) {
-        if let Some(tried) = self.evaluate(&plan) {
-            (self.plan, self.best) = (plan, tried);
+        if let Some(attempt) = self.evaluate(&plan) {
+            self.plan = plan;
+            self.best = attempt;
         }
     }
 
@@ -270,19 +276,19 @@ impl Search<'_> {
         if *plan == self.plan {
             return Some(self.best.clone());
         }
-        if let Some(known) = self.known.get(plan) {
-            return known.clone();
+        if let Some(cached) = self.cache.get(plan) {
+            return cached.clone();
         }
-        let tried = self.run(self.seed, plan)?;
-        let same = tried.key == self.best.key && tried.events <= self.original_events;
-        let accepted = same
+        let attempt = self.run(self.seed, plan)?;
+        let is_same_failure = attempt.key == self.best.key && attempt.events <= self.original_events;
+        let accepted = is_same_failure
             && self
                 .controls
                 .clone()
                 .into_iter()
-                .all(|control| self.run(control, plan).is_some_and(|tried| tried.key.is_none()));
-        let result = Some(tried).filter(|_| accepted);
-        self.known.insert(plan.clone(), result.clone());
+                .all(|control| self.run(control, plan).is_some_and(|attempt| attempt.key.is_none()));
+        let result = Some(attempt).filter(|_| accepted);
+        self.cache.insert(plan.clone(), result.clone());
         result
     }
 
@@ -291,7 +297,7 @@ impl Search<'_> {
             return None;
         }
         self.runs += 1;
-        (self.progress)(self.runs, self.best.extent());
+        (self.progress)(self.runs, self.best.size());
         try_plan(self.scenario, seed, plan)
     }
 }

@@ -2,10 +2,10 @@
 
 mod examples;
 mod trace;
-mod troubled;
+pub(crate) mod troubled;
 
 use labrpc::NotImplemented;
-use scenario::{Abort, Ending, Expectation, Run, Scenario};
+use scenario::{Abort, Ending, Run, Scenario, unmet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use trace::{Trace, follower, leader};
 use tracecheck::Witness;
@@ -39,18 +39,14 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 
 /// Returns the scenarios that can be shrunk, followed by all others.
 pub(crate) fn shrinkable_scenarios() -> Vec<Scenario> {
-    let mut all = vec![
+    let never_as_expected = |seed| troubled::with_expectation("never_as_expected", seed, false);
+    let mut shrinkable = vec![
         Scenario { rules: &[], ..scenario("lab2c_01_troubled", troubled::with_faults) },
         Scenario { rules: &[], ..scenario("lab2c_02_expects_trouble", troubled::expects_faults) },
-        Scenario {
-            rules: &[],
-            ..scenario("lab2c_03_never_as_expected", |seed| {
-                troubled::with_expectation("never_as_expected", seed, false)
-            })
-        },
+        Scenario { rules: &[], ..scenario("lab2c_03_never_as_expected", never_as_expected) },
     ];
-    all.extend(scenarios());
-    all
+    shrinkable.extend(scenarios());
+    shrinkable
 }
 
 fn scenario(name: &'static str, run: fn(u64) -> Run) -> Scenario {
@@ -95,27 +91,15 @@ fn two_leaders(seed: u64) -> Run {
 
 fn stays_leader(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
-    let ask = Event::Send {
-        kind: Kind::AppendReply,
-        to: S1,
-        term: 2,
-        votes_for: None,
-        match_index: None,
-        says: None,
-    };
+
     let term = |term| follower(term, None, None);
-    let left = trace.push(S3, ask, term(2), None);
-    let heard = Event::Recv { kind: Kind::AppendReply, from: S3, term: 2, armed: vec![], says: None };
-    let at = trace.push(S1, heard, term(2), Some(left));
+    let sent_at = trace.push(S3, trace::send(Kind::AppendReply, S1, 2, None), term(2), None);
+
+    let at = trace.push(S1, trace::recv(Kind::AppendReply, S3, 2, vec![]), term(2), Some(sent_at));
     trace.push(S1, Event::CoordStepDown { server_id: S1, term: 1 }, term(2), None);
-    let expectation = Expectation {
-        sentence: "s1 led term 1 for 0.2 s only".to_owned(),
-        source: "§5.2".to_owned(),
-        expected: "The first leader should lead for 2 s more, since nothing failed.".to_owned(),
-        witnesses: vec![Witness { at, note: "s1 learns of term 2 here".to_owned() }],
-        line: None,
-        loses_data: false,
-    };
+    let expected = "The first leader should lead for 2 s more, since nothing failed.";
+    let witnesses = vec![Witness { at, note: "s1 learns of term 2 here".to_owned() }];
+    let expectation = unmet("§5.2", "s1 led term 1 for 0.2 s only", expected, witnesses);
     judged("stays_leader", seed, trace, Ending::Expectation(expectation))
 }
 
@@ -133,16 +117,17 @@ fn panics(seed: u64) -> Run {
 
 /// A server's driver panics with this message if the core's effects are invalid.
 fn invalid_effect(seed: u64) -> Run {
-    panicked(
-        "the core of s2 returned invalid output: it answered a call twice",
-        "raft/src/driver.rs:146",
-        seed,
-    )
+    let message = "the core of s2 returned invalid output: it answered a call twice";
+    panicked(message, "raft/src/driver.rs:146", seed)
 }
 
-fn panicked(message: &str, place: &str, seed: u64) -> Run {
-    let (message, place) = (message.to_owned(), place.to_owned());
-    let panic = Abort::Panic { node: Node::Server(S2), t_ns: 420_000_000, message, place };
+fn panicked(message: &str, location: &str, seed: u64) -> Run {
+    let panic = Abort::Panic {
+        node: Node::Server(S2),
+        t_ns: 420_000_000,
+        message: message.into(),
+        place: location.into(),
+    };
     judged("panics", seed, Trace::elected(seed), Ending::Aborted(panic))
 }
 
@@ -156,11 +141,11 @@ fn nondeterministic(seed: u64) -> Run {
     static CLOCK: AtomicU64 = AtomicU64::new(0);
     let mut trace = Trace::elected(seed);
     let term = 2 + CLOCK.fetch_add(1, Ordering::Relaxed);
-    let fails = Event::CoordFail { server_id: S3 };
-    trace.push(S3, fails, follower(0, None, None), None);
+    let timeout = Event::CoordFail { server_id: S3 };
+    trace.push(S3, timeout, follower(0, None, None), None);
     trace.push(S3, Event::PreVoteRequest { server_id: S3, term }, follower(0, None, None), None);
-    let sentence = "After 60 s the scenario still waits for a leader of a term above 1.".to_owned();
-    judged("unsteady", seed, trace, Ending::Aborted(Abort::TimeUp(sentence)))
+    let message = "After 60 s the scenario still waits for a leader of a term above 1.".to_owned();
+    judged("unsteady", seed, trace, Ending::Aborted(Abort::TimeUp(message)))
 }
 
 /// The run passes, but no two runs are the same.
@@ -175,40 +160,21 @@ fn passes_nondeterministically(seed: u64) -> Run {
 /// s3 repeatedly starts elections. Its last records are heartbeats.
 fn no_leader(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
-    let (fresh, heard) = (follower(0, None, None), follower(1, None, Some(S1)));
+    let initial = follower(0, None, None);
+    let following = follower(1, None, Some(S1));
     for _ in 0..6 {
-        trace.push(S3, Event::CoordFail { server_id: S3 }, fresh, None);
-        trace.push(S3, Event::PreVoteRequest { server_id: S3, term: 1 }, fresh, None);
+        trace.push(S3, Event::CoordFail { server_id: S3 }, initial, None);
+        trace.push(S3, Event::PreVoteRequest { server_id: S3, term: 1 }, initial, None);
     }
     let mut witnesses = Vec::new();
     for _ in 0..9 {
-        let beat = Event::Send {
-            kind: Kind::AppendRequest,
-            to: S3,
-            term: 1,
-            votes_for: None,
-            match_index: None,
-            says: None,
-        };
-        let left = trace.push(S1, beat, leader(1, S1), None);
-        let recv = Event::Recv {
-            kind: Kind::AppendRequest,
-            from: S1,
-            term: 1,
-            armed: vec![Timer::Election],
-            says: None,
-        };
-        let at = trace.push(S3, recv, heard, Some(left));
+        let sent_at = trace.push(S1, trace::send(Kind::AppendRequest, S3, 1, None), leader(1, S1), None);
+        let recv = trace::recv(Kind::AppendRequest, S1, 1, vec![Timer::Election]);
+        let at = trace.push(S3, recv, following, Some(sent_at));
         witnesses = vec![Witness { at, note: "follows in term 1, under s1".to_owned() }];
     }
-    let expectation = Expectation {
-        sentence: "After 5 s, s3 leads no term".to_owned(),
-        source: "§5.2".to_owned(),
-        expected: "s3 should have won an election.".to_owned(),
-        witnesses,
-        line: None,
-        loses_data: false,
-    };
+    let expectation =
+        unmet("§5.2", "After 5 s, s3 leads no term", "s3 should have won an election.", witnesses);
     judged("nobody_leads", seed, trace, Ending::Expectation(expectation))
 }
 
@@ -221,8 +187,8 @@ fn slow(seed: u64) -> Run {
 }
 
 fn deadlock(seed: u64) -> Run {
-    let sentence = "The run is deadlocked: s1 waits for a message, but none is in transit.".to_owned();
-    judged("deadlock", seed, Trace::elected(seed), Ending::Aborted(Abort::Deadlock(sentence)))
+    let message = "The run is deadlocked: s1 waits for a message, but none is in transit.".to_owned();
+    judged("deadlock", seed, Trace::elected(seed), Ending::Aborted(Abort::Deadlock(message)))
 }
 
 /// Prints text, as students do when debugging.

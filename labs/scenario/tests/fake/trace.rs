@@ -47,32 +47,33 @@ impl Trace {
     pub(crate) fn elected(seed: u64) -> Trace {
         let mut trace =
             Trace { records: vec![], last: BTreeMap::new(), t_ns: 100_000_000 + 1_000 * (seed % 64) };
-        let (fresh, term) = (follower(0, None, None), 1);
+        let initial = follower(0, None, None);
+        let term = 1;
         for server in [S1, S2, S3] {
-            trace.push(server, Event::ServerStart { server_id: server }, fresh, None);
+            trace.push(server, Event::ServerStart { server_id: server }, initial, None);
         }
-        let asks = State { role: Role::Candidate, ..follower(term, Some(S1), None) };
-        trace.push(S1, Event::CoordFail { server_id: S1 }, fresh, None);
-        trace.push(S1, Event::Proposal { server_id: S1, term }, asks, None);
-        trace.push(S1, Event::VoteRequest { server_id: S1, term }, asks, None);
-        trace.push(S1, Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term }, asks, None);
-        let left = trace.push(S1, send(Kind::VoteRequest, S2, None), asks, None);
-        let votes = follower(term, Some(S1), None);
-        trace.push(S2, recv(Kind::VoteRequest, S1, vec![Timer::Election]), votes, Some(left));
-        trace.push(S2, Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term }, votes, None);
-        let left = trace.push(S2, send(Kind::VoteReply, S1, Some(S1)), votes, None);
-        let leads = leader(term, S1);
-        trace.push(S1, recv(Kind::VoteReply, S2, vec![Timer::Heartbeat]), leads, Some(left));
-        trace.push(S1, Event::ProposalAccepted { server_id: S1, term }, leads, None);
-        trace.push(S1, Event::CoordElected { server_id: S1, term }, leads, None);
+        let candidate = State { role: Role::Candidate, ..follower(term, Some(S1), None) };
+        trace.push(S1, Event::CoordFail { server_id: S1 }, initial, None);
+        trace.push(S1, Event::Proposal { server_id: S1, term }, candidate, None);
+        trace.push(S1, Event::VoteRequest { server_id: S1, term }, candidate, None);
+        trace.push(S1, Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term }, candidate, None);
+        let sent_at = trace.push(S1, send(Kind::VoteRequest, S2, term, None), candidate, None);
+        let voter = follower(term, Some(S1), None);
+        trace.push(S2, recv(Kind::VoteRequest, S1, term, vec![Timer::Election]), voter, Some(sent_at));
+        trace.push(S2, Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term }, voter, None);
+        let sent_at = trace.push(S2, send(Kind::VoteReply, S1, term, Some(S1)), voter, None);
+        let elected = leader(term, S1);
+        trace.push(S1, recv(Kind::VoteReply, S2, term, vec![Timer::Heartbeat]), elected, Some(sent_at));
+        trace.push(S1, Event::ProposalAccepted { server_id: S1, term }, elected, None);
+        trace.push(S1, Event::CoordElected { server_id: S1, term }, elected, None);
         trace
     }
 }
 
-fn send(kind: Kind, to: Server, votes_for: Option<Server>) -> Event {
-    Event::Send { kind, to, term: 1, votes_for, match_index: None, says: None }
+pub(crate) fn send(kind: Kind, to: Server, term: Term, votes_for: Option<Server>) -> Event {
+    Event::Send { kind, to, term, votes_for, match_index: None, says: None }
 }
 
-fn recv(kind: Kind, from: Server, armed: Vec<Timer>) -> Event {
-    Event::Recv { kind, from, term: 1, armed, says: None }
+pub(crate) fn recv(kind: Kind, from: Server, term: Term, armed: Vec<Timer>) -> Event {
+    Event::Recv { kind, from, term, armed, says: None }
 }

@@ -8,8 +8,8 @@ mod harmless;
 mod page;
 pub(crate) mod suite;
 
-use crate::{run_fake_suite, temp_dir, text};
-use scenario::line::{CauseKind, Line, RunLine, RunVerdict};
+use crate::{assert_contains, run_fake_suite, temp_dir, text};
+use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -41,15 +41,7 @@ type Hashes = BTreeMap<(String, u64), (u64, String)>;
 
 fn run_machine_mode(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Vec<RunLine> {
     let environment = [&[("RAFTLAB_FAKE", "habits")], environment].concat();
-    let out = run_fake_suite(&[&["--raftlab", "run"], arguments].concat(), &environment, traces);
-    let lines = text(&out.stdout);
-    let runs = lines.lines().filter_map(|line| match serde_json::from_str(line) {
-        Ok(Line::Run(run)) => Some(run),
-        _ => None,
-    });
-    let runs: Vec<RunLine> = runs.collect();
-    assert!(!runs.is_empty(), "{}{lines}", text(&out.stderr));
-    runs
+    crate::reported_runs(&run_fake_suite(&[&["--raftlab", "run"], arguments].concat(), &environment, traces))
 }
 
 fn hashes(runs: Vec<RunLine>) -> Hashes {
@@ -61,8 +53,8 @@ fn names(habits: Vec<suite::Habit>) -> Vec<&'static str> {
     habits.into_iter().map(|habit| habit.scenario.name).collect()
 }
 
-/// Runs the scenarios with these seeds as `cargo test` does. If `pass` is true, all must pass; otherwise all must fail.
-fn run_as_tests(arguments: &[&str], seeds: (&str, &str), pass: bool, traces: &Path) -> Hashes {
+/// Runs the scenarios with these seeds as `cargo test` does. If `should_pass` is true, all must pass; otherwise all must fail.
+fn run_as_tests(arguments: &[&str], seeds: (&str, &str), should_pass: bool, traces: &Path) -> Hashes {
     let file = traces.join(format!("hashes{}{}", arguments.join(""), seeds.1));
     let path = file.display().to_string();
     let environment = [
@@ -71,10 +63,15 @@ fn run_as_tests(arguments: &[&str], seeds: (&str, &str), pass: bool, traces: &Pa
         ("RAFTLAB_TURN", TURN_LIMIT_MS),
         seeds,
     ];
-    let out = run_fake_suite(arguments, &environment, traces);
-    assert_eq!(out.status.success(), pass, "{}", text(&out.stdout));
-    let lines = std::fs::read_to_string(&file).unwrap_or_else(|why| {
-        panic!("{why}: {arguments:?} {seeds:?}: {}: {}{}", out.status, text(&out.stdout), text(&out.stderr))
+    let output = run_fake_suite(arguments, &environment, traces);
+    assert_eq!(output.status.success(), should_pass, "{}", text(&output.stdout));
+    let lines = std::fs::read_to_string(&file).unwrap_or_else(|error| {
+        panic!(
+            "{error}: {arguments:?} {seeds:?}: {}: {}{}",
+            output.status,
+            text(&output.stdout),
+            text(&output.stderr)
+        )
     });
     let parse = |line: &str| {
         let parts: Vec<&str> = line.split(' ').collect();
@@ -89,31 +86,29 @@ fn harmless_habits_are_deterministic() {
     let traces = temp_dir();
     let count = seeds().to_string();
     let names = names(harmless::habits());
-    let all = names.join(",");
-    let reference = hashes(run_machine_mode(&["--names", &all, "--seeds", &count], &[], traces.path()));
+    let name_list = names.join(",");
+    let reference = hashes(run_machine_mode(&["--names", &name_list, "--seeds", &count], &[], traces.path()));
     assert_eq!(reference.len() as u64, names.len() as u64 * seeds());
     assert!(reference.values().all(|(events, _)| *events > 350), "{reference:?}");
-    let same = |what: &str, others: Hashes| {
-        let differ = others.iter().find(|(run, hash)| reference.get(*run) != Some(*hash));
-        assert_eq!((differ, others.len()), (None, reference.len()), "{what}");
+    let assert_same = |label: &str, others: Hashes| {
+        let difference = others.iter().find(|(run, hash)| reference.get(*run) != Some(*hash));
+        assert_eq!((difference, others.len()), (None, reference.len()), "{label}");
     };
     // A different process, reverse order, and several concurrent runs.
-    let backwards: Vec<&str> = names.iter().rev().copied().collect();
-    let arguments = ["--names", &backwards.join(","), "--seeds", &count, "--jobs", "3"];
-    same("reverse order", hashes(run_machine_mode(&arguments, &[], traces.path())));
+    let reversed: Vec<&str> = names.iter().rev().copied().collect();
+    let arguments = ["--names", &reversed.join(","), "--seeds", &count, "--jobs", "3"];
+    assert_same("reverse order", hashes(run_machine_mode(&arguments, &[], traces.path())));
     let tests = |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEEDS", &count), true, traces.path());
-    same("parallel tests", tests(&["habit_"]));
-    same("one thread", tests(&["habit_", "--test-threads=1"]));
+    assert_same("parallel tests", tests(&["habit_"]));
+    assert_same("one thread", tests(&["habit_", "--test-threads=1"]));
     // A process for each test, as with cargo-nextest.
-    same(
-        "a process for each test",
-        names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect(),
-    );
+    let isolated = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"]));
+    assert_same("a process for each test", isolated.collect());
     // Different seeds produce different runs.
     for name in &names {
-        let of: Vec<&(u64, String)> =
-            reference.iter().filter(|((of, _), _)| of == name).map(|run| run.1).collect();
-        assert!(of.windows(2).all(|pair| pair[0] != pair[1]), "{name}");
+        let seed_hashes: Vec<&(u64, String)> =
+            reference.iter().filter(|((scenario, _), _)| scenario == name).map(|run| run.1).collect();
+        assert!(seed_hashes.windows(2).all(|pair| pair[0] != pair[1]), "{name}");
     }
 }
 
@@ -122,7 +117,7 @@ fn harmless_habits_are_deterministic() {
 fn harmful_habits_fail_deterministically() {
     let count = if std::env::var_os("RAFTLAB_MATRIX").is_some() { seeds() } else { 1 };
     let names = names(harmful::habits());
-    let backwards: Vec<&str> = names.iter().rev().copied().collect();
+    let reversed: Vec<&str> = names.iter().rev().copied().collect();
     for seed in (0..count).map(|seed| seed.to_string()) {
         let traces = temp_dir();
         let run = |names: &[&str], jobs| {
@@ -132,25 +127,25 @@ fn harmful_habits_fail_deterministically() {
         let reference = run(&names, "1");
         assert_eq!(reference.len(), names.len());
         assert!(reference.values().all(|(events, _)| *events > 50), "{reference:?}");
-        assert_eq!(reference, run(&backwards, "3"), "reverse order, seed {seed}");
+        assert_eq!(reference, run(&reversed, "3"), "reverse order, seed {seed}");
         let tests =
             |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEED", &seed), false, traces.path());
         assert_eq!(reference, tests(&["stuck_"]), "parallel tests, seed {seed}");
         assert_eq!(reference, tests(&["stuck_", "--test-threads=1"]), "one thread, seed {seed}");
-        let alone = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect();
-        assert_eq!(reference, alone, "a process for each test, seed {seed}");
+        let isolated = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect();
+        assert_eq!(reference, isolated, "a process for each test, seed {seed}");
     }
 }
 
 /// With the real tokio, a run depends on earlier runs in the same process.
 fn real_tokio_is_not_reproducible() {
     let traces = temp_dir();
-    let of = |arguments: &[&str]| {
+    let hash_of_seed_3 = |arguments: &[&str]| {
         let runs =
             hashes(run_machine_mode(&[&["--names", "real_tokio"], arguments].concat(), &[], traces.path()));
         runs[&("real_tokio".to_owned(), 3)].clone()
     };
-    assert_ne!(of(&["--seed", "3"]), of(&["--seeds", "4"]));
+    assert_ne!(hash_of_seed_3(&["--seed", "3"]), hash_of_seed_3(&["--seeds", "4"]));
 }
 
 /// Without protection, the same habits produce a different trace in every process.
@@ -158,8 +153,8 @@ fn habits_differ_without_protection() {
     let traces = temp_dir();
     for name in ["habit_hash_map", "habit_hash_set", "habit_rand", "habit_instant", "habit_system_time"] {
         let arguments = ["--names", name, "--seed", "1"];
-        let once = || hashes(run_machine_mode(&arguments, &[("RAFTLAB_UNPROTECTED", "1")], traces.path()));
-        assert_ne!(once(), once(), "{name}");
+        let run = || hashes(run_machine_mode(&arguments, &[("RAFTLAB_UNPROTECTED", "1")], traces.path()));
+        assert_ne!(run(), run(), "{name}");
     }
 }
 
@@ -186,11 +181,13 @@ fn without_protection_hash_maps_are_located() {
 /// Stuck runs do not affect other runs executing in parallel.
 fn stuck_runs_do_not_affect_others() {
     let traces = temp_dir();
-    let calm = hashes(run_machine_mode(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
+    let reference = hashes(run_machine_mode(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
     let names = "stuck_loop,stuck_lock,stuck_stack,stuck_memory,habit_rand";
-    let beside = run_machine_mode(&["--names", names, "--seeds", "1", "--jobs", "5"], &[], traces.path());
-    let beside: Hashes = hashes(beside).into_iter().filter(|((name, _), _)| name == "habit_rand").collect();
-    assert!(!beside.is_empty() && beside.iter().all(|(run, hash)| calm.get(run) == Some(hash)), "{beside:?}");
+    let concurrent = run_machine_mode(&["--names", names, "--seeds", "1", "--jobs", "5"], &[], traces.path());
+    let concurrent: Hashes =
+        hashes(concurrent).into_iter().filter(|((name, _), _)| name == "habit_rand").collect();
+    assert!(!concurrent.is_empty(), "{concurrent:?}");
+    assert!(concurrent.iter().all(|(run, hash)| reference.get(run) == Some(hash)), "{concurrent:?}");
 }
 
 /// A run that merely hit a real-time limit is retried on its own. If it hits the limit again, it is not judged.
@@ -204,10 +201,8 @@ fn external_waits_are_not_judged() {
     let report = always.report.unwrap_or_default();
     assert_eq!(always.verdict, RunVerdict::NotJudged, "{report}");
     assert_eq!(always.cause.map(|cause| cause.kind), Some(CauseKind::NotJudged));
-    assert!(
-        report.contains("no progress for 1 s of real time") && report.contains("attempted twice"),
-        "{report}"
-    );
+    assert_contains(&report, "no progress for 1 s of real time");
+    assert_contains(&report, "attempted twice");
     let once = run("outside_once");
     assert_eq!(once.verdict, RunVerdict::Pass, "{:?}", once.report);
 }

@@ -5,36 +5,29 @@ use super::suite::Habit;
 use super::{harmful, harmless, run_machine_mode};
 use crate::temp_dir;
 use scenario::line::{RunLine, RunVerdict};
-use std::fmt::Write;
 use std::path::Path;
 
 /// Returns the source of a habit's function, and of the function that it calls.
 fn code(source: &str, function: &str) -> String {
-    let mut out = String::new();
-    for wanted in [function, if function == "stack" { "deeper" } else { "" }]
-        .into_iter()
-        .filter(|name| !name.is_empty())
-    {
+    let mut text = String::new();
+    for name in [function].into_iter().chain((function == "stack").then_some("deeper")) {
         let lines = source.lines().skip_while(|line| {
-            !line.starts_with(&format!("async fn {wanted}(")) && !line.starts_with(&format!("fn {wanted}("))
+            !line.starts_with(&format!("async fn {name}(")) && !line.starts_with(&format!("fn {name}("))
         });
-        let mut ended = false;
-        for line in lines.take_while(|line| !std::mem::replace(&mut ended, *line == "}")) {
-            writeln!(out, "{line}").expect("writing to a string cannot fail");
-        }
+        text.extend(lines.take_while(|line| *line != "}").map(|line| format!("{line}\n")));
+        assert!(!text.is_empty(), "the suite does not contain {function}");
+        text += "}\n";
     }
-    assert!(!out.is_empty(), "the suite does not contain {function}");
-    out
+    text
 }
 
-fn section(out: &mut String, habit: &Habit, source: &str) {
-    let sentence = habit.scenario.sentence.trim_end_matches('.');
-    let (code, unprotected) = (code(source, habit.function), habit.unprotected);
-    write!(
-        out,
-        "\n### {sentence}\n\n```rust\n{code}```\n\n*Without protection:* {unprotected}\n\n*In the labs:*"
-    )
-    .expect("writing to a string cannot fail");
+fn section(text: &mut String, habit: &Habit, source: &str) {
+    let summary = habit.scenario.sentence.trim_end_matches('.');
+    let code = code(source, habit.function);
+    let unprotected = habit.unprotected;
+    text.push_str(&format!(
+        "\n### {summary}\n\n```rust\n{code}```\n\n*Without protection:* {unprotected}\n\n*In the labs:*"
+    ));
 }
 
 /// Runs the habit's scenario and checks that it passes or fails as expected.
@@ -48,43 +41,31 @@ fn run(habit: &Habit, traces: &Path) -> RunLine {
 
 fn page() -> String {
     let traces = temp_dir();
-    let mut out = String::new();
+    let mut text = String::new();
     for habit in harmless::habits() {
-        section(&mut out, &habit, include_str!("harmless.rs"));
+        section(&mut text, &habit, include_str!("harmless.rs"));
         let run = run(&habit, traces.path());
         let hash = run.hash.unwrap_or_default();
-        writeln!(out, " seed 0 gives {} events with the hash `{hash}`.", run.events)
-            .expect("writing to a string cannot fail");
+        text.push_str(&format!(" seed 0 gives {} events with the hash `{hash}`.\n", run.events));
     }
     for habit in harmful::habits() {
-        section(&mut out, &habit, include_str!("harmful.rs"));
+        section(&mut text, &habit, include_str!("harmful.rs"));
         let report = run(&habit, traces.path()).report.unwrap_or_default();
         // The trace path is different each time.
         let (report, _) = report.split_once("\n  trace").unwrap_or((&report, ""));
         let report = if habit.function == "stack" { strip_line_number(report) } else { report.to_owned() };
-        write!(out, "\n\n```text\n{}\n```\n", report.trim_end()).expect("writing to a string cannot fail");
+        text.push_str(&format!("\n\n```text\n{}\n```\n", report.trim_end()));
     }
-    out
+    text
 }
 
 /// Removes the line number, because the line at which the stack overflows depends on the build.
 fn strip_line_number(report: &str) -> String {
     const FILE: &str = "habits/harmful.rs:";
     let (before, after) = report.split_once(FILE).expect("the report contains the location");
-    format!("{before}{FILE}…{}", after.trim_start_matches(|char: char| char.is_ascii_digit()))
+    format!("{before}{FILE}…{}", after.trim_start_matches(|character: char| character.is_ascii_digit()))
 }
 
 pub(super) fn is_up_to_date() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/habits/output.txt");
-    let page = page();
-    if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
-        return std::fs::write(&file, page).expect("the golden file is writable");
-    }
-    let stands = std::fs::read_to_string(&file).expect("the file exists");
-    let differ = stands.lines().zip(page.lines()).find(|(one, other)| one != other);
-    assert!(
-        stands == page,
-        "tests/habits/output.txt differs from the output: {differ:?}. Review the difference, and accept it with \
-             RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario habits"
-    );
+    crate::assert_golden("tests/habits/output.txt", &page());
 }

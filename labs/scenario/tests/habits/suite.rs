@@ -3,13 +3,13 @@
 
 use super::{harmful, harmless};
 use labrpc::{End, Host, Recorder, Served, incoming};
-use labrpc_sim::{Link, Options, Sim};
+use labrpc_sim::Sim;
 use scenario::line::CauseKind;
-use scenario::{Run, Scenario, ScenarioResult, Setting, judged};
+use scenario::{Run, Scenario, ScenarioResult, judged};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
-use tracecheck_schema::{Durability, Event, Header, Kind, Role, RunId, SCHEMA, Server, State};
+use tracecheck_schema::{Event, Kind, Role, Server, State};
 
 /// The server that receives the calls.
 const CALLEE: Server = Server(1);
@@ -111,49 +111,37 @@ where
     T: Future<Output = u64> + 'static,
 {
     let servers: Vec<Server> = (1..=4).map(Server).collect();
-    let header = Header {
-        schema: SCHEMA,
-        run: RunId { name: name.to_owned(), seed },
-        kit: env!("CARGO_PKG_VERSION").to_owned(),
-        servers: servers.clone(),
-        voters: servers.clone(),
-        scripted: Vec::new(),
-        durability: Durability::Assumed,
+    let setting = crate::fake::troubled::setting(name, seed, &servers);
+    let main = async move |sim: Sim| {
+        let running = Rc::new(Cell::new(0));
+        for me in servers {
+            let host = sim.start(me.into());
+            host.recorder().record(Event::ServerStart { server_id: me }, Some(STATE), None);
+            if me == CALLEE {
+                serve(&sim, &host);
+                continue;
+            }
+            let turn = Turn { sim: sim.clone(), host: host.clone(), me, round: 0 };
+            let counter = running.clone();
+            running.set(running.get() + 1);
+            host.spawn(Box::pin(async move {
+                work(turn, habit).await;
+                counter.set(counter.get() - 1);
+            }));
+        }
+        while running.get() > 0 {
+            sim.sleep(Duration::from_millis(50)).await;
+        }
+        ScenarioResult::Ok(())
     };
-    let setting = Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
-    judged(
-        setting,
-        |_| {},
-        move |sim| async move {
-            let left = Rc::new(Cell::new(0));
-            for me in servers {
-                let host = sim.start(me.into());
-                host.recorder().record(Event::ServerStart { server_id: me }, Some(STATE), None);
-                if me == CALLEE {
-                    serve(&sim, &host);
-                    continue;
-                }
-                let turn = Turn { sim: sim.clone(), host: host.clone(), me, round: 0 };
-                let counted = left.clone();
-                left.set(left.get() + 1);
-                host.spawn(Box::pin(async move {
-                    work(turn, habit).await;
-                    counted.set(counted.get() - 1);
-                }));
-            }
-            while left.get() > 0 {
-                sim.sleep(Duration::from_millis(50)).await;
-            }
-            ScenarioResult::Ok(())
-        },
-    )
+    judged(setting, |_| {}, main)
 }
 
 fn serve(sim: &Sim, host: &Rc<dyn Host>) {
     let recorder = host.recorder().clone();
     let last = recorder.clone();
-    let served = Served::new(CALLEE.into(), Rc::new(move || last.last()), EchoServer(recorder).serve());
-    sim.serve(CALLEE.into(), SERVICE, Rc::new(served));
+    let result = Served::new(CALLEE.into(), Rc::new(move || last.last()), EchoServer(recorder).serve());
+    sim.serve(CALLEE.into(), SERVICE, Rc::new(result));
 }
 
 async fn work<T: Future<Output = u64>>(turn: Turn, habit: fn(Turn) -> T) {

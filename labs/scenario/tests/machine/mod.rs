@@ -1,7 +1,7 @@
 //! Machine mode: the output consumed by `cargo labs` and the grader.
 
-use crate::{run_fake_suite, temp_dir, text};
-use scenario::line::{CauseKind, Line, Listed, RunVerdict};
+use crate::{assert_contains, run_fake_suite, temp_dir, text};
+use scenario::line::{CauseKind, Line, Listed, RunLine, RunVerdict};
 use std::path::Path;
 
 tests! {
@@ -19,18 +19,22 @@ tests! {
 }
 
 fn lines(arguments: &[&str], traces: &Path) -> Vec<Line> {
-    let out = run_fake_suite(&[&["--raftlab"], arguments].concat(), &[], traces);
-    assert!(out.status.success(), "{}", text(&out.stderr));
-    text(&out.stdout)
+    let output = run_fake_suite(&[&["--raftlab"], arguments].concat(), &[], traces);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    text(&output.stdout)
         .lines()
         .map(|line| serde_json::from_str(line).expect("an output line of the machine mode"))
         .collect()
 }
 
+fn runs(lines: Vec<Line>) -> impl Iterator<Item = RunLine> {
+    lines.into_iter().filter_map(|line| if let Line::Run(run) = line { Some(run) } else { None })
+}
+
 fn lists_the_scenarios() {
     let traces = temp_dir();
-    let out = run_fake_suite(&["--raftlab", "list"], &[], traces.path());
-    let listed: Result<Vec<Listed>, _> = text(&out.stdout).lines().map(serde_json::from_str).collect();
+    let output = run_fake_suite(&["--raftlab", "list"], &[], traces.path());
+    let listed: Result<Vec<Listed>, _> = text(&output.stdout).lines().map(serde_json::from_str).collect();
     let listed = listed.expect("every line is a scenario");
     let expected: Vec<Listed> = crate::fake::scenarios().iter().map(Listed::from).collect();
     assert_eq!(listed, expected);
@@ -40,39 +44,32 @@ fn results_do_not_depend_on_the_number_of_threads() {
     let traces = temp_dir();
     let names = "lab2a_05_panics,lab2a_01_first_leader,lab2a_02_two_leaders,lab2a_09_script";
     let run = |jobs| lines(&["run", "--names", names, "--seeds", "20", "--jobs", jobs], traces.path());
-    let (one, many) = (run("1"), run("5"));
-    assert_eq!(one, many);
-    assert_eq!(one.len(), 62, "20 seeds of three scenarios, one of the script, and the end");
-    let hash = |line: &Line| match line {
-        Line::Run(line) => line.hash.clone(),
-        _ => None,
-    };
-    assert_ne!(hash(&one[0]), hash(&one[1]), "different seeds give different runs");
+    let sequential = run("1");
+    let parallel = run("5");
+    assert_eq!(sequential, parallel);
+    assert_eq!(sequential.len(), 62, "20 seeds of three scenarios, one of the script, and the end");
+    let hashes: Vec<_> = runs(sequential).map(|run| run.hash).collect();
+    assert_ne!(hashes[0], hashes[1], "different seeds give different runs");
 }
 
 /// Running only the second half of the seeds gives the same results for those seeds as a full run.
 fn seed_ranges() {
     let traces = temp_dir();
-    let run = |options: &[&str]| {
+    let run = |options: &[&str]| -> Vec<_> {
         let names = ["run", "--names", "lab2a_01_first_leader,lab2a_09_script"];
-        lines(&[&names[..], options].concat(), traces.path())
+        let lines = lines(&[&names[..], options].concat(), traces.path());
+        runs(lines).map(|run| (run.scenario, run.seed, run.hash)).collect()
     };
-    let of = |lines: Vec<Line>| -> Vec<_> {
-        let runs = lines.into_iter().filter_map(|line| match line {
-            Line::Run(run) => Some((run.scenario, run.seed, run.hash)),
-            _ => None,
-        });
-        runs.collect()
+    let full_range = run(&["--seeds", "20"]);
+    let upper_half = run(&["--seed-range", "10..20"]);
+    assert_eq!(upper_half[..10], full_range[10..20]);
+    assert_eq!(upper_half[10..], full_range[20..], "a script runs once, with seed 0");
+    let without_hashes = run(&["--seed-range", "10..20", "--no-hash"]);
+    let names_and_seeds = |runs: &[(String, u64, Option<String>)]| -> Vec<_> {
+        runs.iter().map(|(name, seed, _)| (name.clone(), *seed)).collect()
     };
-    let (all, part) = (of(run(&["--seeds", "20"])), of(run(&["--seed-range", "10..20"])));
-    assert_eq!(part[..10], all[10..20]);
-    assert_eq!(part[10..], all[20..], "a script runs once, with seed 0");
-    let bare = of(run(&["--seed-range", "10..20", "--no-hash"]));
-    let named = |all: &[(String, u64, Option<String>)]| -> Vec<_> {
-        all.iter().map(|(name, seed, _)| (name.clone(), *seed)).collect()
-    };
-    assert_eq!(named(&bare), named(&part));
-    assert!(part.iter().all(|run| run.2.is_some()) && bare.iter().all(|run| run.2.is_none()));
+    assert_eq!(names_and_seeds(&without_hashes), names_and_seeds(&upper_half));
+    assert!(upper_half.iter().all(|run| run.2.is_some()) && without_hashes.iter().all(|run| run.2.is_none()));
 }
 
 /// Programs can read verdicts and causes without parsing the report.
@@ -94,8 +91,8 @@ fn verdicts_and_causes() {
     ] {
         let lines = lines(&["run", "--names", name, "--seed", "4"], traces.path());
         let [Line::Run(line), Line::End { runs: 1 }] = &lines[..] else { panic!("{lines:?}") };
-        let found = line.cause.as_ref().map(|cause| (cause.kind, cause.rule.as_deref()));
-        assert_eq!((line.verdict, found, line.trace.is_some()), (verdict, cause, trace), "{name}");
+        let actual_cause = line.cause.as_ref().map(|cause| (cause.kind, cause.rule.as_deref()));
+        assert_eq!((line.verdict, actual_cause, line.trace.is_some()), (verdict, cause, trace), "{name}");
         assert_eq!(line.report.is_some(), verdict != Pass, "{name}");
         assert!(line.cause.as_ref().is_none_or(|cause| !cause.sentence.is_empty()), "{name}");
     }
@@ -105,11 +102,7 @@ fn one_of_ten_seeds_must_exercise_a_rule() {
     let traces = temp_dir();
     let failed_seeds = |option, seeds| {
         let lines = lines(&["run", "--names", "lab2d_01_rarely_exercised", option, seeds], traces.path());
-        let failed = lines.into_iter().filter_map(|line| match line {
-            Line::Run(line) => line.cause.map(|cause| (line.seed, cause.kind)),
-            _ => None,
-        });
-        failed.collect::<Vec<_>>()
+        runs(lines).filter_map(|run| Some((run.seed, run.cause?.kind))).collect::<Vec<_>>()
     };
     assert_eq!(failed_seeds("--seeds", "13"), [(1, CauseKind::Missed), (2, CauseKind::Missed)]);
     // A seed has the same verdict when it runs alone, and after the last seed comes the first.
@@ -126,18 +119,13 @@ fn seeds_after_the_first_failure_are_skipped() {
             ["run", "--names", names, "--seeds", "9", "--until-failure", "--no-traces", "--jobs", jobs];
         lines(&arguments, traces.path())
     };
-    let (one, many) = (run("1"), run("7"));
-    assert_eq!(one, many);
-    let seeds = |name: &str| {
-        let of = |line: &Line| matches!(line, Line::Run(line) if line.scenario == name);
-        one.iter().filter(|line| of(line)).count()
-    };
-    assert_eq!(
-        (seeds("lab2a_02_two_leaders"), seeds("lab2a_01_first_leader")),
-        (4, 9),
-        "seed 3 is the first that fails"
-    );
-    assert_eq!(one.last(), Some(&Line::End { runs: 13 }));
+    let sequential = run("1");
+    let parallel = run("7");
+    assert_eq!(sequential, parallel);
+    let seeds = |name: &str| runs(sequential.clone()).filter(|run| run.scenario == name).count();
+    assert_eq!(seeds("lab2a_02_two_leaders"), 4, "seed 3 is the first that fails");
+    assert_eq!(seeds("lab2a_01_first_leader"), 9);
+    assert_eq!(sequential.last(), Some(&Line::End { runs: 13 }));
     assert_eq!(std::fs::read_dir(traces.path()).map(Iterator::count).unwrap_or(0), 0);
 }
 
@@ -145,51 +133,45 @@ fn seeds_after_the_first_failure_are_skipped() {
 fn only_the_first_seed_runs_twice() {
     let traces = temp_dir();
     let lines = lines(&["run", "--names", "lab2b_03_passes_unsteadily", "--seeds", "4"], traces.path());
-    let verdicts = lines.iter().filter_map(|line| match line {
-        Line::Run(line) => Some(line.verdict),
-        _ => None,
-    });
+    let verdicts = runs(lines).map(|run| run.verdict);
     use RunVerdict::{NotReproducible, Pass};
     assert_eq!(verdicts.collect::<Vec<_>>(), [NotReproducible, Pass, Pass, Pass]);
 }
 
 fn passing_runs_write_traces_on_request() {
-    let (traces, wanted) = (temp_dir(), temp_dir());
-    let path = wanted.path().display().to_string();
+    let traces = temp_dir();
+    let requested = temp_dir();
+    let path = requested.path().display().to_string();
     let name = "lab2a_01_first_leader";
     lines(&["run", "--names", name, "--seeds", "3", "--trace-dir", &path], traces.path());
     let count = |directory: &Path| std::fs::read_dir(directory).map(Iterator::count).unwrap_or(0);
-    assert_eq!((count(traces.path()), count(wanted.path())), (0, 3));
-    let file = wanted.path().join("one.jsonl");
+    assert_eq!((count(traces.path()), count(requested.path())), (0, 3));
+    let file = requested.path().join("one.jsonl");
     let path = file.display().to_string();
     lines(&["run", "--names", name, "--seed", "7", "--trace-file", &path], traces.path());
     let header = std::fs::read_to_string(file).expect("the file exists");
-    assert!(header.contains("\"seed\":7"), "{header}");
+    assert_contains(&header, "\"seed\":7");
 }
 
 fn the_judge_detects_a_planted_violation() {
     let traces = temp_dir();
-    let planted = match &lines(&["plant"], traces.path())[..] {
-        [Line::Planted(planted)] => planted.clone(),
-        other => panic!("{other:?}"),
-    };
-    let said = "s2 was also made coordinator of term 1, right after s1 was elected";
-    assert_eq!((planted.rule.as_str(), planted.planted.as_str()), ("E6", said));
+    let lines = lines(&["plant"], traces.path());
+    let [Line::Planted(planted)] = &lines[..] else { panic!("{lines:?}") };
+    let expected = "s2 was also made coordinator of term 1, right after s1 was elected";
+    assert_eq!((planted.rule.as_str(), planted.planted.as_str()), ("E6", expected));
     assert!(planted.report.contains("E6") && !planted.report.contains("replay"), "{}", planted.report);
 }
 
 /// Text that scenarios print is redirected to standard error.
 fn scenarios_may_print() {
     let traces = temp_dir();
-    let out = run_fake_suite(
-        &["--raftlab", "run", "--names", "lab2b_02_prints", "--jobs", "3"],
-        &[],
-        traces.path(),
-    );
-    let (out, theirs) = (text(&out.stdout), text(&out.stderr));
-    assert!(theirs.contains("seed 9\n") && theirs.contains("half a line, "), "{theirs}");
-    let ours: Result<Vec<Line>, _> = out.lines().map(serde_json::from_str).collect();
-    assert_eq!(ours.expect("every line is a result").len(), 11, "{out}");
+    let arguments = ["--raftlab", "run", "--names", "lab2b_02_prints", "--jobs", "3"];
+    let output = run_fake_suite(&arguments, &[], traces.path());
+    let stderr = text(&output.stderr);
+    let stdout = text(&output.stdout);
+    assert!(stderr.contains("seed 9\n") && stderr.contains("half a line, "), "{stderr}");
+    let results: Result<Vec<Line>, _> = stdout.lines().map(serde_json::from_str).collect();
+    assert_eq!(results.expect("every line is a result").len(), 11, "{stdout}");
 }
 
 fn invalid_arguments_are_reported() {
@@ -203,8 +185,7 @@ fn invalid_arguments_are_reported() {
         (&["--raftlab", "run", "--jobs", "0"], "error: --jobs must be at least 1\n"),
         (
             &["--raftlab", "run", "--seeds", "many"],
-            "error: invalid value for --seeds: `many`; expected a \
-            whole number\n",
+            "error: invalid value for --seeds: `many`; expected a whole number\n",
         ),
         (&["--raftlab", "run", "--seed"], "error: --seed needs a value\n"),
         (
@@ -217,8 +198,8 @@ fn invalid_arguments_are_reported() {
             "error: --trace-file requires a single run: specify one scenario and one seed\n",
         ),
     ];
-    for (arguments, sentence) in cases {
-        let out = run_fake_suite(arguments, &[], traces.path());
-        assert_eq!((out.status.code(), text(&out.stderr)), (Some(2), sentence.to_owned()));
+    for (arguments, message) in cases {
+        let output = run_fake_suite(arguments, &[], traces.path());
+        assert_eq!((output.status.code(), text(&output.stderr)), (Some(2), message.to_owned()));
     }
 }

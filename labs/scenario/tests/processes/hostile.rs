@@ -20,11 +20,11 @@ fn frame(kind: u8, content: &[u8]) -> Vec<u8> {
 /// Returns the next request without its header, or `None` once the connection has closed.
 fn read_request(stream: &mut UnixStream) -> Option<Vec<u8>> {
     loop {
-        let mut head = [0; 5];
-        stream.read_exact(&mut head).ok()?;
-        let mut content = vec![0; u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize];
+        let mut header = [0; 5];
+        stream.read_exact(&mut header).ok()?;
+        let mut content = vec![0; u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize];
         stream.read_exact(&mut content).ok()?;
-        if head[4] == REQUEST {
+        if header[4] == REQUEST {
             return Some(content.split_off(16));
         }
     }
@@ -34,10 +34,10 @@ fn read_request(stream: &mut UnixStream) -> Option<Vec<u8>> {
 fn listen(socket: &Path, respond: impl Fn(&mut UnixStream, &[u8], &mut Stream) -> bool + Send + 'static) {
     let listener = UnixListener::bind(socket).expect("the directory is empty");
     std::thread::spawn(move || {
-        for (life, stream) in (0..).zip(listener.incoming()) {
-            let (Ok(mut stream), mut random) = (stream, Stream::new(life, "hostile")) else { return };
-            while let Some(question) = read_request(&mut stream) {
-                if !respond(&mut stream, &question, &mut random) {
+        for (connection, stream) in (0..).zip(listener.incoming()) {
+            let (Ok(mut stream), mut random) = (stream, Stream::new(connection, "hostile")) else { return };
+            while let Some(request) = read_request(&mut stream) {
+                if !respond(&mut stream, &request, &mut random) {
                     break;
                 }
             }
@@ -60,12 +60,12 @@ fn send(stream: &mut UnixStream, mut bytes: &[u8], random: &mut Stream) -> bool 
 pub(super) fn frames_can_arrive_in_pieces() {
     let folder = temp_dir();
     let socket = folder.path().join("pieces");
-    listen(&socket, |stream, question, random| {
+    listen(&socket, |stream, request, random| {
         // The trace truncates long lines, as it does for code in the same process.
         let printed = "x".repeat(random.draw(0..=60_000) as usize);
-        let all =
-            [frame(PRINTED, printed.as_bytes()), frame(PRINTED, b"\n"), frame(RESPONSE, question)].concat();
-        send(stream, &all, random)
+        let frames =
+            [frame(PRINTED, printed.as_bytes()), frame(PRINTED, b"\n"), frame(RESPONSE, request)].concat();
+        send(stream, &frames, random)
     });
     for run in runs("echoes", "20", Some(&socket), folder.path()) {
         // Each run prints different text, which does not count as a difference.
@@ -76,13 +76,13 @@ pub(super) fn frames_can_arrive_in_pieces() {
 pub(super) fn invalid_responses_are_reported() {
     let folder = temp_dir();
     let socket = folder.path().join("nonsense");
-    listen(&socket, |stream, question, random| {
-        let any: Vec<u8> = (0..random.draw(1..=300)).map(|_| random.draw(0..=255) as u8).collect();
-        let said = match random.draw(0..=5) {
+    listen(&socket, |stream, request, random| {
+        let garbage: Vec<u8> = (0..random.draw(1..=300)).map(|_| random.draw(0..=255) as u8).collect();
+        let response = match random.draw(0..=5) {
             0 => return false,
-            1 => any,
-            2 => frame(ENDED, &any),
-            3 => frame(random.draw(5..=255) as u8, question),
+            1 => garbage,
+            2 => frame(ENDED, &garbage),
+            3 => frame(random.draw(5..=255) as u8, request),
             4 => [&u32::MAX.to_le_bytes()[..], &[RESPONSE]].concat(),
             // Prints forever.
             _ => {
@@ -91,12 +91,13 @@ pub(super) fn invalid_responses_are_reported() {
                 return false;
             }
         };
-        send(stream, &said, random) && random.draw(0..=1) == 0
+        send(stream, &response, random) && random.draw(0..=1) == 0
     });
     for run in runs("echoes", "20", Some(&socket), folder.path()) {
         let kind = run.cause.as_ref().map(|cause| cause.kind);
-        let by_chance = [Some(CauseKind::Stuck), Some(CauseKind::Panic), Some(CauseKind::Misused)];
+        let possible_kinds = [Some(CauseKind::Stuck), Some(CauseKind::Panic), Some(CauseKind::Misused)];
         let stub = Some(CauseKind::NotImplemented);
-        assert!(run.verdict == RunVerdict::Fail && (by_chance.contains(&kind) || kind == stub), "{run:?}");
+        assert!(run.verdict == RunVerdict::Fail, "{run:?}");
+        assert!((possible_kinds.contains(&kind) || kind == stub), "{run:?}");
     }
 }

@@ -4,8 +4,8 @@
 mod hostile;
 pub(crate) mod suite;
 
-use crate::{command, temp_dir, text};
-use scenario::line::{Line, RunLine, RunVerdict};
+use crate::{command, temp_dir};
+use scenario::line::{RunLine, RunVerdict};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
@@ -40,15 +40,7 @@ fn runs(names: &str, seeds: &str, socket: Option<&Path>, traces: &Path) -> Vec<R
     if let Some(socket) = socket {
         command.arg("--cores").arg(socket);
     }
-    let out = command.output().expect("the suite starts");
-    let lines = text(&out.stdout);
-    let run = |line| match serde_json::from_str(line) {
-        Ok(Line::Run(run)) => Some(run),
-        _ => None,
-    };
-    let runs: Vec<RunLine> = lines.lines().filter_map(run).collect();
-    assert!(!runs.is_empty(), "{}{lines}", text(&out.stderr));
-    runs
+    crate::reported_runs(&command.output().expect("the suite starts"))
 }
 
 fn separate_processes_give_the_same_reports() {
@@ -56,31 +48,29 @@ fn separate_processes_give_the_same_reports() {
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
     let names = "echoes,prints,panics,stub,sleeps,loops,recurses,hoards,exits,aborts";
-    let here = runs(names, "1", None, folder.path());
-    let there = runs(names, "1", Some(&socket), folder.path());
-    for (here, there) in here.iter().zip(&there) {
-        let name = &here.scenario;
+    let in_process = runs(names, "1", None, folder.path());
+    let isolated = runs(names, "1", Some(&socket), folder.path());
+    for (in_process, isolated) in in_process.iter().zip(&isolated) {
+        let name = &in_process.scenario;
         // In a single process, a turn in which the thread sleeps runs to completion and may record more events.
         if name == "sleeps" {
-            assert_eq!(here.cause, there.cause);
+            assert_eq!(in_process.cause, isolated.cause);
         } else if name == "loops" {
             // The loop can be interrupted at any instruction, so the line number varies.
             let start = |run: &RunLine| Some(run.report.as_ref()?.split_once("suite.rs:")?.0.to_owned());
-            assert!(start(here).is_some() && start(here) == start(there), "{here:?}\n{there:?}");
+            assert!(start(in_process).is_some(), "{in_process:?}\n{isolated:?}");
+            assert!(start(in_process) == start(isolated), "{in_process:?}\n{isolated:?}");
         } else {
-            assert_eq!(here.report, there.report, "the reports on {name} differ");
+            assert_eq!(in_process.report, isolated.report, "the reports on {name} differ");
         }
-        assert_eq!(here.verdict, there.verdict, "{name}");
-        assert_eq!(
-            here.verdict == RunVerdict::Pass,
-            ["echoes", "prints"].contains(&name.as_str()),
-            "{here:?}"
-        );
-        if here.verdict == RunVerdict::Pass {
-            assert_eq!(here, there);
+        assert_eq!(in_process.verdict, isolated.verdict, "{name}");
+        let should_pass = ["echoes", "prints"].contains(&name.as_str());
+        assert_eq!(in_process.verdict == RunVerdict::Pass, should_pass, "{in_process:?}");
+        if in_process.verdict == RunVerdict::Pass {
+            assert_eq!(in_process, isolated);
         }
     }
-    assert_eq!(here.len(), there.len());
+    assert_eq!(in_process.len(), isolated.len());
 }
 
 /// In a single process, a static counter is shared by all servers and their later incarnations. Hash order depends only

@@ -1,15 +1,14 @@
 //! A test suite whose servers can run in separate processes. Each scenario is named after what the servers' code does.
 
-use labrpc_sim::{Link, Options};
-use scenario::{RequestHandler, Run, Scenario, Setting, Tools, judged};
+use scenario::{RequestHandler, Run, Scenario, Tools, judged};
 use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tracecheck_schema::{Durability, Header, RunId, SCHEMA, Server};
+use tracecheck_schema::Server;
 
 /// The suite's tools. `answer` is the code that can run in a separate process.
 pub(crate) const TOOLS: Tools = Tools { answer, ..crate::tools::FAKE_TOOLS };
 
-macro_rules! does {
+macro_rules! scenarios_named {
     ($($name:literal)*) => {
         vec![$(Scenario {
             name: $name,
@@ -25,52 +24,40 @@ macro_rules! does {
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    does!("echoes" "prints" "panics" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws")
+    scenarios_named!("echoes" "prints" "panics" "stub" "sleeps" "loops" "recurses" "hoards" "exits" "aborts" "counts" "draws")
 }
 
 fn run(name: &'static str, seed: u64) -> Run {
     let servers = vec![Server(1), Server(2)];
-    let header = Header {
-        schema: SCHEMA,
-        run: RunId { name: name.to_owned(), seed },
-        kit: env!("CARGO_PKG_VERSION").to_owned(),
-        servers: servers.clone(),
-        voters: servers.clone(),
-        scripted: Vec::new(),
-        durability: Durability::Assumed,
-    };
-    let setting = Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
-    judged(
-        setting,
-        |_| (),
-        async move |sim| {
-            for server in servers {
-                drop(sim.start(server.into()));
-                let mut code = sim.on_sync(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
-                for round in 0..3 {
-                    sim.sleep(std::time::Duration::from_millis(7)).await;
-                    let answer = sim.on_sync(server.into(), || code(format!("{name} {round}").as_bytes()));
-                    // Printed text may differ between runs, but event times must not.
-                    let bytes = answer.iter().zip(1..).map(|(byte, place)| u64::from(*byte) * place);
-                    sim.sleep(std::time::Duration::from_micros(bytes.sum())).await;
-                    labrpc::println!("{server} answered {}", String::from_utf8_lossy(&answer));
-                }
+    let setting = crate::fake::troubled::setting(name, seed, &servers);
+    let main = async move |sim: labrpc_sim::Sim| {
+        for server in servers {
+            drop(sim.start(server.into()));
+            let mut handler = sim.on_sync(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
+            for round in 0..3 {
+                sim.sleep(std::time::Duration::from_millis(7)).await;
+                let answer = sim.on_sync(server.into(), || handler(format!("{name} {round}").as_bytes()));
+                // Printed text may differ between runs, but event times must not.
+                let bytes = answer.iter().zip(1..).map(|(byte, position)| u64::from(*byte) * position);
+                sim.sleep(std::time::Duration::from_micros(bytes.sum())).await;
+                labrpc::println!("{server} answered {}", String::from_utf8_lossy(&answer));
             }
-            Ok(())
-        },
-    )
+        }
+        Ok(())
+    };
+    judged(setting, |_| {}, main)
 }
 
 fn answer() -> RequestHandler {
-    Box::new(|question| {
-        let question = String::from_utf8_lossy(question).into_owned();
-        if question.ends_with('1') { act(&question).into_bytes() } else { question.into_bytes() }
+    Box::new(|request| {
+        let request = String::from_utf8_lossy(request).into_owned();
+        if request.ends_with('1') { perform(&request).into_bytes() } else { request.into_bytes() }
     })
 }
 
-fn act(question: &str) -> String {
+fn perform(request: &str) -> String {
     static COUNT: AtomicU64 = AtomicU64::new(0);
-    match question.split(' ').next().unwrap_or_default() {
+    match request.split(' ').next().unwrap_or_default() {
         "prints" => {
             labrpc::println!("a line\nand another");
             labrpc::print!("without an end");
@@ -82,9 +69,9 @@ fn act(question: &str) -> String {
         "loops" => while black_box(true) {},
         "recurses" => return deeper(black_box(1)).to_string(),
         "hoards" => {
-            let mut all = Vec::new();
+            let mut buffers = Vec::new();
             while black_box(true) {
-                all.push(black_box(vec![0_u8; 16 << 20]));
+                buffers.push(black_box(vec![0_u8; 16 << 20]));
             }
         }
         "exits" => std::process::exit(0),
@@ -93,7 +80,7 @@ fn act(question: &str) -> String {
         "draws" => return format!("{:?}", std::collections::HashSet::from([1, 2, 3, 4, 5, 6, 7, 8])),
         _ => {}
     }
-    question.to_owned()
+    request.to_owned()
 }
 
 #[allow(unconditional_recursion, reason = "tests infinite recursion")]

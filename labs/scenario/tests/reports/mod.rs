@@ -1,6 +1,6 @@
 //! The exact text of the reports for students.
 
-use crate::{run_fake_suite, temp_dir, text};
+use crate::{assert_contains, run_fake_suite, temp_dir, text};
 
 tests! {
     a_violation,
@@ -21,10 +21,11 @@ tests! {
 fn report(scenario: &str, seed: u64) -> String {
     let traces = temp_dir();
     let seed = seed.to_string();
-    let out = run_fake_suite(&["--raftlab", "run", "--names", scenario, "--seed", &seed], &[], traces.path());
-    let out = text(&out.stdout);
+    let output =
+        run_fake_suite(&["--raftlab", "run", "--names", scenario, "--seed", &seed], &[], traces.path());
+    let output = text(&output.stdout);
     // A scenario may print text before the first output line.
-    let line = out.find("{\"type\"").and_then(|at| out[at..].lines().next()).unwrap_or_default();
+    let line = output.find("{\"type\"").and_then(|at| output[at..].lines().next()).unwrap_or_default();
     let line: serde_json::Value = serde_json::from_str(line).expect("a JSON line");
     let report = line["report"].as_str().unwrap_or_default();
     report.replace(&traces.path().display().to_string(), "TRACES")
@@ -57,9 +58,9 @@ lab2a_02_two_leaders, seed 3, failed
     assert!(report.starts_with(expected) && report.ends_with(rest), "{report}");
     // The judge's messages are covered by the judge's own tests. This only checks that they are included.
     let parts = ["\n  happened    ", "\n  should      ", "\n  rule        E6 (Raft Figure 3): ", "\n  > "];
-    let places =
+    let offsets =
         parts.map(|part| report.find(part).unwrap_or_else(|| panic!("{part:?} is missing in {report}")));
-    assert!(places.is_sorted(), "the sections are in the wrong order: {report}");
+    assert!(offsets.is_sorted(), "the sections are in the wrong order: {report}");
 }
 
 fn a_stub_is_one_line() {
@@ -70,35 +71,32 @@ fn a_stub_is_one_line() {
 
 fn a_panic_shows_the_last_events_of_its_server() {
     let report = report("lab2a_05_panics", 0);
-    let said = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 location \
+    let expected = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 location \
                 raft/src/core/election.rs:88 ";
-    assert!(join_lines(&report).contains(said) && report.contains("votes for s1"), "{report}");
+    assert!(join_lines(&report).contains(expected) && report.contains("votes for s1"), "{report}");
 }
 
 fn an_expectation_shows_its_witness() {
     let report = report("lab2a_03_stays_leader", 0);
-    let said = "happened s1 led term 1 for 0.2 s only should The first leader should lead for 2 s more, since \
+    let expected = "happened s1 led term 1 for 0.2 s only should The first leader should lead for 2 s more, since \
                 nothing failed (§5.2).";
-    assert!(join_lines(&report).contains(said) && !report.contains("\n  rule  "), "{report}");
-    assert!(report.contains("^ s1 learns of term 2 here"), "{report}");
+    assert!(join_lines(&report).contains(expected) && !report.contains("\n  rule  "), "{report}");
+    assert_contains(&report, "^ s1 learns of term 2 here");
 }
 
 fn panics_of_the_kit_are_reported_as_its_bugs() {
     let report = report("lab2a_06_kit", 2);
-    let said = "The test kit itself panicked: the network lost a task (labs/scenario/";
-    assert!(join_lines(&report).contains(said) && report.contains("not in your code"), "{report}");
+    let expected = "The test kit itself panicked: the network lost a task (labs/scenario/";
+    assert!(join_lines(&report).contains(expected) && report.contains("not in your code"), "{report}");
 }
 
 fn irreproducible_runs_show_the_difference() {
     let report = report("lab2a_07_unsteady", 0);
-    let flat = join_lines(&report);
-    assert!(flat.starts_with("lab2a_07_unsteady, seed 0, failed and is not reproducible here"), "{report}");
-    assert!(
-        flat.contains("The first 15 records are the same. Then the first run has s3#3 at 0.420 s:"),
-        "{report}"
-    );
+    let joined = join_lines(&report);
+    assert!(joined.starts_with("lab2a_07_unsteady, seed 0, failed and is not reproducible here"), "{report}");
+    assert_contains(&joined, "The first 15 records are the same. Then the first run has s3#3 at 0.420 s:");
     // The report lists possible causes if the platform is fully protected, and names the missing protection otherwise.
-    assert!(flat.contains("a static") || flat.contains("HashMap"), "{report}");
+    assert!(joined.contains("a static") || joined.contains("HashMap"), "{report}");
 }
 
 fn passing_but_irreproducible_runs_fail() {
@@ -113,32 +111,27 @@ fn passing_but_irreproducible_runs_fail() {
 
 fn unmet_expectations_show_elections_not_heartbeats() {
     let report = report("lab2b_04_nobody_leads", 0);
-    let rows = |what: &str| report.lines().filter(|line| line.contains(what)).count();
+    let rows = |text: &str| report.lines().filter(|line| line.contains(text)).count();
     assert_eq!((rows("election timeout"), rows("requests pre-votes")), (5, 5), "the last ten: {report}");
     // The witness itself is preserved.
-    assert!(report.contains("^ follows in term 1, under s1"), "{report}");
+    assert_contains(&report, "^ follows in term 1, under s1");
     let end = "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";
-    assert!(report.contains(end), "{report}");
+    assert_contains(&report, end);
 }
 
 fn invalid_actions_are_not_reported_as_panics() {
     let report = report("lab2b_05_absurd", 0);
-    let said = "invalid Your Raft core requested an invalid action: it answered a call twice (s2 at 0.420 \
+    let expected = "invalid Your Raft core requested an invalid action: it answered a call twice (s2 at 0.420 \
         s). ";
-    assert!(join_lines(&report).contains(said), "{report}");
-    assert!(
-        !report.contains("panicked") && !report.contains("driver.rs"),
-        "the report must not show a location in the kit: {report}"
-    );
+    assert!(join_lines(&report).contains(expected), "{report}");
+    assert!(!report.contains("panicked"), "the report must not show a location in the kit: {report}");
+    assert!(!report.contains("driver.rs"), "the report must not show a location in the kit: {report}");
 }
 
 fn rules_that_are_not_exercised_fail() {
     let report = report("lab2a_08_vacuous", 0);
-    let flat = join_lines(&report);
-    assert!(
-        flat.contains("This scenario must exercise E10, but nothing in the run triggered it."),
-        "{report}"
-    );
+    let joined = join_lines(&report);
+    assert_contains(&joined, "This scenario must exercise E10, but nothing in the run triggered it.");
 }
 
 fn every_report_fits_a_screen() {
@@ -154,8 +147,8 @@ fn every_report_fits_a_screen() {
 /// At most 40 lines of 80 columns. Lines with a path may be longer.
 fn assert_fits_a_screen(report: &str) {
     let lines = report.lines().filter(|line| !line.contains("TRACES"));
-    let widest = lines.map(|line| line.chars().count()).max().unwrap_or(0);
-    assert!(widest <= 80, "{widest} columns:\n{report}");
+    let max_width = lines.map(|line| line.chars().count()).max().unwrap_or(0);
+    assert!(max_width <= 80, "{max_width} columns:\n{report}");
     assert!(report.lines().count() <= 40, "{} lines:\n{report}", report.lines().count());
 }
 
@@ -169,9 +162,9 @@ fn every_rule_has_a_complete_report() {
     let traces = temp_dir();
     let count = tracecheck::rules().len().to_string();
     let run = ["--raftlab", "run", "--names", "lab3a_01_every_rule", "--seeds", &count];
-    let out = text(&run_fake_suite(&run, &[], traces.path()).stdout);
+    let output = text(&run_fake_suite(&run, &[], traces.path()).stdout);
     let mut page = String::new();
-    for (line, rule) in out.lines().zip(tracecheck::rules()) {
+    for (line, rule) in output.lines().zip(tracecheck::rules()) {
         let line: serde_json::Value = serde_json::from_str(line).expect("a JSON line");
         let report = line["report"].as_str().unwrap_or_default();
         assert_eq!(line["cause"]["rule"], rule.id, "{report}");
@@ -183,16 +176,10 @@ fn every_rule_has_a_complete_report() {
         }
         if GOLDEN_RULES.contains(&rule.id) {
             // The commands at the end are the same for all rules, and tested above.
-            let told = report.split("\n  seed  ").next().unwrap_or_default();
-            let told = told.find("  happened").map_or(told, |at| &told[at..]);
-            page.push_str(&format!("## {}\n\n{told}\n\n", rule.id));
+            let excerpt = report.split("\n  seed  ").next().unwrap_or_default();
+            let excerpt = excerpt.find("  happened").map_or(excerpt, |at| &excerpt[at..]);
+            page.push_str(&format!("## {}\n\n{excerpt}\n\n", rule.id));
         }
     }
-    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/reports/rules.txt");
-    if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
-        return std::fs::write(&file, page).expect("the golden file is writable");
-    }
-    let kept = std::fs::read_to_string(&file).expect("the file exists");
-    let differ = kept.lines().zip(page.lines()).find(|(one, other)| one != other);
-    assert!(kept == page, "labs/scenario/tests/reports/rules.txt differs from the output: {differ:?}");
+    crate::assert_golden("tests/reports/rules.txt", &page);
 }

@@ -1,6 +1,6 @@
 //! Shrinking: the search, what it can remove, and whether the result is reproducible.
 
-use crate::{run_fake_suite, temp_dir, text};
+use crate::{assert_contains, run_fake_suite, temp_dir, text};
 use scenario::line::{Line, RunLine, RunVerdict, ShrunkLine};
 use scenario::{Plan, ddmin};
 use std::collections::BTreeSet;
@@ -16,37 +16,37 @@ tests! {
 }
 
 fn ddmin_finds_minimal_subsets() {
-    let all: Vec<u32> = (0..100).collect();
+    let items: Vec<u32> = (0..100).collect();
     let cases: [&[u32]; 6] = [&[], &[0], &[99], &[3, 4], &[0, 50, 99], &[1, 2, 3, 60, 61, 80]];
     for needed in cases {
-        let mut asked = 0;
-        let kept = ddmin(&all, |kept| {
-            asked += 1;
+        let mut calls = 0;
+        let kept = ddmin(&items, |kept| {
+            calls += 1;
             needed.iter().all(|item| kept.contains(item))
         });
         assert_eq!(kept, needed);
-        assert!(asked <= 400, "{needed:?}: {asked} questions");
+        assert!(calls <= 400, "{needed:?}: {calls} questions");
     }
     // Any three items are enough. The result is minimal and in the original order.
-    let kept = ddmin(&all, |kept| kept.len() >= 3);
+    let kept = ddmin(&items, |kept| kept.len() >= 3);
     assert!(kept.len() == 3 && kept.is_sorted(), "{kept:?}");
     // All items are needed.
-    assert_eq!(ddmin(&all[..7], |kept| kept.len() == 7), &all[..7]);
+    assert_eq!(ddmin(&items[..7], |kept| kept.len() == 7), &items[..7]);
     assert_eq!(ddmin(&[7], |kept| !kept.is_empty()), [7]);
     assert!(ddmin::<u32>(&[], |_| false).is_empty());
 }
 
 fn last_line(arguments: &[&str]) -> Line {
     let traces = temp_dir();
-    let out =
+    let output =
         run_fake_suite(&[&["--raftlab"], arguments].concat(), &[("RAFTLAB_FAKE", "troubled")], traces.path());
-    let said = text(&out.stdout);
-    let line = said.lines().last().unwrap_or_else(|| panic!("{}", text(&out.stderr)));
+    let stdout = text(&output.stdout);
+    let line = stdout.lines().last().unwrap_or_else(|| panic!("{}", text(&output.stderr)));
     serde_json::from_str(line).expect("an output line of the machine mode")
 }
 
-fn shrunk(name: &str, seed: &str, more: &[&str]) -> ShrunkLine {
-    match last_line(&[&["shrink", "--names", name, "--seed", seed], more].concat()) {
+fn shrunk(name: &str, seed: &str, options: &[&str]) -> ShrunkLine {
+    match last_line(&[&["shrink", "--names", name, "--seed", seed], options].concat()) {
         Line::Shrunk(shrunk) => shrunk,
         other => panic!("{other:?}"),
     }
@@ -54,7 +54,7 @@ fn shrunk(name: &str, seed: &str, more: &[&str]) -> ShrunkLine {
 
 fn shrink_error(name: &str, seed: &str) -> String {
     match last_line(&["shrink", "--names", name, "--seed", seed]) {
-        Line::Refused { sentence } => sentence,
+        Line::Refused { sentence: expected } => expected,
         other => panic!("{other:?}"),
     }
 }
@@ -62,16 +62,10 @@ fn shrink_error(name: &str, seed: &str) -> String {
 fn run_with_plan(name: &str, seed: &str, plan: &Plan) -> RunLine {
     let traces = temp_dir();
     let plan = serde_json::to_string(plan).expect("a plan can be serialized");
-    let out = run_fake_suite(
-        &["--raftlab", "run", "--names", name, "--seed", seed, "--plan", &plan, "--again", "repeat me"],
-        &[("RAFTLAB_FAKE", "troubled")],
-        traces.path(),
-    );
-    let said = text(&out.stdout);
-    match said.lines().next().map(serde_json::from_str) {
-        Some(Ok(Line::Run(run))) => run,
-        other => panic!("{other:?} {}", text(&out.stderr)),
-    }
+    let arguments =
+        ["--raftlab", "run", "--names", name, "--seed", seed, "--plan", &plan, "--again", "repeat me"];
+    crate::reported_runs(&run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "troubled")], traces.path()))
+        .remove(0)
 }
 
 fn shrinking_removes_irrelevant_parts() {
@@ -82,7 +76,8 @@ fn shrinking_removes_irrelevant_parts() {
     assert_eq!(faults, ["crash s3", "pause s2"]);
     assert_eq!(shrunk.plan.idle_clients, BTreeSet::from([1, 3, 4]));
     assert_eq!(shrunk.plan.wait_ms, Some(10), "waits are not part of the failure");
-    let (before, after) = (shrunk.before, shrunk.after);
+    let before = shrunk.before;
+    let after = shrunk.after;
     assert_eq!((before.faults, after.faults, before.clients, after.clients), (14, 2, 4, 1));
     assert!(after.events * 5 < before.events && after.virtual_ns < before.virtual_ns, "{shrunk:?}");
     assert!(!shrunk.exhausted && shrunk.note.is_none());
@@ -98,26 +93,23 @@ fn shrunk_runs_are_reproducible() {
     );
     assert!(run.hash.is_some() && run.hash == run_with_plan("lab2c_01_troubled", "3", &shrunk.plan).hash);
     let report = run.report.unwrap_or_default();
-    assert!(
-        report.contains("\n  replay      repeat me\n") && !report.contains("cargo labs replay"),
-        "{report}"
-    );
+    assert!(report.contains("\n  replay      repeat me\n"), "{report}");
+    assert!(!report.contains("cargo labs replay"), "{report}");
     let trace = run.trace.unwrap_or_default();
     assert!(
         trace.ends_with("lab2c_01_troubled-3-shrunk.jsonl"),
-        "the original run's trace must not be \
-        overwritten: {trace}"
+        "the original run's trace must not be overwritten: {trace}"
     );
     // A plan that omits nothing counts as no plan.
-    let whole = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
-    assert_eq!(whole.events, shrunk.before.events);
+    let full = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
+    assert_eq!(full.events, shrunk.before.events);
     let traces = temp_dir();
-    let wrong =
+    let invalid =
         ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "3", "--plan", "{\"skip\":[1]}"];
-    let out = run_fake_suite(&wrong, &[("RAFTLAB_FAKE", "troubled")], traces.path());
-    let said = text(&out.stderr);
-    let sentence = "error: invalid plan for --plan: unknown field `skip`";
-    assert!(out.status.code() == Some(2) && said.starts_with(sentence), "{said}");
+    let output = run_fake_suite(&invalid, &[("RAFTLAB_FAKE", "troubled")], traces.path());
+    let stderr = text(&output.stderr);
+    let expected = "error: invalid plan for --plan: unknown field `skip`";
+    assert!(output.status.code() == Some(2) && stderr.starts_with(expected), "{stderr}");
 }
 
 fn shrinking_does_not_change_the_cause() {
@@ -125,26 +117,25 @@ fn shrinking_does_not_change_the_cause() {
     let shrunk = shrunk("lab2c_02_expects_trouble", "3", &[]);
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (6, 1));
     assert_eq!(shrunk.key, "After # s s# did not agree.");
-    let alone = self::shrunk("lab2c_03_never_as_expected", "3", &[]);
-    assert_eq!((alone.before, &alone.plan), (alone.after, &Plan::default()));
-    let note = alone.note.unwrap_or_default();
-    assert!(note.contains("none of the 20 seeds after 3 passes"), "{note}");
+    let unshrunk = self::shrunk("lab2c_03_never_as_expected", "3", &[]);
+    assert_eq!((unshrunk.before, &unshrunk.plan), (unshrunk.after, &Plan::default()));
+    let note = unshrunk.note.unwrap_or_default();
+    assert_contains(&note, "none of the 20 seeds after 3 passes");
 }
 
 fn runs_that_cannot_be_shrunk() {
-    for (name, seed, sentence) in [
+    for (name, seed, expected) in [
         ("lab2c_01_troubled", "2", "nothing to shrink: lab2c_01_troubled passes with seed 2"),
         ("lab2a_07_unsteady", "1", "cannot shrink lab2a_07_unsteady: every run with seed 1 is different"),
         (
             "lab2a_04_stub",
             "1",
-            "cannot shrink lab2a_04_stub: a function is not implemented yet: lab2a: \
-            become_leader: ",
+            "cannot shrink lab2a_04_stub: a function is not implemented yet: lab2a: become_leader: ",
         ),
         ("lab2a_06_kit", "4", "cannot shrink lab2a_06_kit: the kit itself failed: the network lost a task"),
     ] {
-        let said = shrink_error(name, seed);
-        assert!(said.starts_with(sentence), "{said}");
+        let message = shrink_error(name, seed);
+        assert!(message.starts_with(expected), "{message}");
     }
 }
 
@@ -158,8 +149,8 @@ fn keys_do_not_depend_on_the_seed() {
 }
 
 fn shrinking_respects_the_budget() {
-    let whole = shrunk("lab2c_01_troubled", "3", &[]);
-    let few = shrunk("lab2c_01_troubled", "3", &["--budget", "12"]);
-    assert!(few.exhausted && few.runs < whole.runs, "{} of {}", few.runs, whole.runs);
-    assert!(few.after.events >= whole.after.events && few.key == whole.key);
+    let full = shrunk("lab2c_01_troubled", "3", &[]);
+    let limited = shrunk("lab2c_01_troubled", "3", &["--budget", "12"]);
+    assert!(limited.exhausted && limited.runs < full.runs, "{} of {}", limited.runs, full.runs);
+    assert!(limited.after.events >= full.after.events && limited.key == full.key);
 }

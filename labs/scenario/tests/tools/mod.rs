@@ -1,6 +1,6 @@
 //! What a target offers in addition to its scenarios: script playback and bounded exploration.
 
-use crate::{fake::scenarios, run_fake_suite, temp_dir, text};
+use crate::{assert_contains, fake::scenarios, run_fake_suite, temp_dir, text};
 use scenario::line::{ExploredLine, Line, RunVerdict};
 use scenario::{Ending, Expectation, Exploration, ExplorationOutcome, ExplorationProgress, Run, Tools};
 use std::path::Path;
@@ -26,24 +26,21 @@ pub(crate) const FAKE_TOOLS: Tools = Tools {
             _ => {}
         }
         let name = if bounds.starts_with("log") { "log" } else { "own" };
-        let broken = ExplorationOutcome::Violation {
+        let violation = ExplorationOutcome::Violation {
             property: "Log Matching".to_owned(),
             source: "Figure 3".to_owned(),
             sentence: "the logs differ".to_owned(),
             script: "timeout s1 election\n".to_owned(),
             run: Box::new(unmet("Figure 3")),
         };
-        let nothing = bounds == "nothing";
+        let is_empty = bounds == "nothing";
+        let reached = ExplorationProgress { states: 1, steps: u64::from(!is_empty), ..Default::default() };
         Ok(Exploration {
             name: name.to_owned(),
             bounds: "servers=2 timeouts=3".to_owned(),
             numbers: Vec::new(),
-            reached: ExplorationProgress {
-                states: 1,
-                steps: u64::from(!nothing),
-                ..ExplorationProgress::default()
-            },
-            found: if nothing { ExplorationOutcome::NoViolation } else { broken },
+            reached,
+            found: if is_empty { ExplorationOutcome::NoViolation } else { violation },
         })
     },
     answer: || Box::new(<[u8]>::to_vec),
@@ -61,85 +58,71 @@ fn explore_slowly(progress: &mut dyn FnMut(&ExplorationProgress)) {
 
 /// Returns a run in which an expectation with this `source` is not met.
 fn unmet(source: &str) -> Run {
-    let ending = Ending::Expectation(Expectation {
-        sentence: "s1's election timer is not set.".to_owned(),
-        source: source.to_owned(),
-        expected: "It should be.".to_owned(),
-        witnesses: Vec::new(),
-        line: Some("line 7: timeout s1 election".into()),
-        loses_data: false,
-    });
+    let expectation = scenario::unmet(source, "s1's election timer is not set.", "It should be.", Vec::new());
+    let line = Some("line 7: timeout s1 election".into());
+    let ending = Ending::Expectation(Expectation { line, ..expectation });
     Run { ending, ..(scenarios()[0].run)(0) }
 }
 
-fn last_line(arguments: &[&str], there: &Path) -> Line {
+fn last_line(arguments: &[&str], directory: &Path) -> Line {
     // The CPU time limit between two turns is therefore 200 ms.
     let environment = [("RAFTLAB_FAKE", "tools"), ("RAFTLAB_TURN", "5")];
-    let out = run_fake_suite(&[&["--raftlab"], arguments].concat(), &environment, there);
-    assert!(out.status.success(), "{}", text(&out.stderr));
-    serde_json::from_str(text(&out.stdout).lines().last().expect("a line")).expect(
-        "a line of the machine \
-        mode",
-    )
+    let output = run_fake_suite(&[&["--raftlab"], arguments].concat(), &environment, directory);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    serde_json::from_str(text(&output.stdout).lines().last().expect("a line"))
+        .expect("a line of the machine mode")
 }
 
 /// After a fix, the code no longer follows the counterexample's history. That must not be reported as a new bug.
 fn outdated_counterexamples_do_not_fail() {
-    let there = temp_dir();
-    let played = |script: &str| {
-        let file = there.path().join("a.script");
+    let directory = temp_dir();
+    let play = |script: &str| {
+        let file = directory.path().join("a.script");
         std::fs::write(&file, script).expect("a file");
-        last_line(&["play", "--script", &file.display().to_string()], there.path())
+        last_line(&["play", "--script", &file.display().to_string()], directory.path())
     };
-    let found = "# A shortest history that breaks Log Matching (Figure 3):\n";
-    match played(&format!("{found}the script")) {
-        Line::Refused { sentence } => {
-            assert!(
-                sentence.contains(
-                    "no longer applies, because the code behaves differently now (line 7: \
-                timeout s1 election)"
-                ),
-                "{sentence}"
-            );
-        }
-        other => panic!("{other:?}"),
-    }
+    let header = "# A shortest history that breaks Log Matching (Figure 3):\n";
+    let line = play(&format!("{header}the script"));
+    let Line::Refused { sentence } = line else { panic!("{line:?}") };
+    let expected =
+        "no longer applies, because the code behaves differently now (line 7: timeout s1 election)";
+    assert_contains(&sentence, expected);
     // A violated property is still reported, and so is an impossible step in a handwritten script.
-    for script in [format!("{found}Figure 3"), "the script".to_owned()] {
-        let line = played(&script);
+    for script in [format!("{header}Figure 3"), "the script".to_owned()] {
+        let line = play(&script);
         assert!(matches!(&line, Line::Run(run) if run.verdict == RunVerdict::Fail), "{line:?}");
     }
 }
 
-fn explored(bounds: &str, there: &Path) -> ExploredLine {
-    match last_line(&["explore", "--bounds", bounds, "--out", &there.display().to_string()], there) {
+fn explore(bounds: &str, directory: &Path) -> ExploredLine {
+    match last_line(&["explore", "--bounds", bounds, "--out", &directory.display().to_string()], directory) {
         Line::Explored(line) => line,
         other => panic!("{other:?}"),
     }
 }
 
 fn counterexamples_have_separate_files() {
-    let there = temp_dir();
+    let directory = temp_dir();
     let files = ["log", "log timeouts=3", "servers=2 timeouts=3"].map(|bounds| {
-        let script = explored(bounds, there.path()).script.expect("a counterexample");
+        let script = explore(bounds, directory.path()).script.expect("a counterexample");
         Path::new(&script).file_name().expect("a name").to_string_lossy().into_owned()
     });
     assert_eq!(files, ["log.script", "log-servers2-timeouts3.script", "own-servers2-timeouts3.script"]);
-    assert!(files.iter().all(|file| there.path().join(file).is_file()));
+    assert!(files.iter().all(|file| directory.path().join(file).is_file()));
 }
 
 fn empty_explorations_do_not_pass() {
-    let line = explored("nothing", temp_dir().path());
+    let line = explore("nothing", temp_dir().path());
     assert!(!line.covered);
-    let why = line.unfinished.expect("an empty exploration must not pass");
-    assert!(why.starts_with("nothing can happen within these bounds"), "{why}");
+    let reason = line.unfinished.expect("an empty exploration must not pass");
+    assert!(reason.starts_with("nothing can happen within these bounds"), "{reason}");
 }
 
 fn explorations_detect_endless_loops() {
-    let line = explored("endless", temp_dir().path());
-    let broken = line.broken.expect("endless code must not pass");
-    assert!(broken.contains("is stuck in an endless loop"), "{broken}");
+    let line = explore("endless", temp_dir().path());
+    let violation = line.broken.expect("endless code must not pass");
+    assert_contains(&violation, "is stuck in an endless loop");
     assert!(!line.covered);
     // An exploration that reports its progress may take longer.
-    assert!(explored("long", temp_dir().path()).script.is_some());
+    assert!(explore("long", temp_dir().path()).script.is_some());
 }
