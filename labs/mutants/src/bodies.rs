@@ -18,9 +18,9 @@ pub struct Body {
 /// # Errors
 /// Returns an error if the file is not valid Rust.
 pub fn bodies(text: &str) -> syn::Result<Vec<Body>> {
-    let mut found = Vec::new();
-    for_each_function(&crate::parse(text)?, |name, _, block| found.push(Body { name, bytes: bytes(block) }));
-    Ok(found)
+    let mut bodies = Vec::new();
+    for_each_function(&crate::parse(text)?, |name, _, block| bodies.push(Body { name, bytes: bytes(block) }));
+    Ok(bodies)
 }
 
 /// Returns the byte range of a block, including the braces.
@@ -43,8 +43,9 @@ struct Functions<F> {
 impl<F: FnMut(String, &syn::Signature, &syn::Block)> Functions<F> {
     fn add(&mut self, signature: &syn::Signature, block: &syn::Block) {
         if signature.constness.is_none() {
-            let of = self.self_type.as_deref().map(|of| format!("{of}::")).unwrap_or_default();
-            (self.visit)(format!("{of}{}", signature.ident), signature, block);
+            let prefix =
+                self.self_type.as_deref().map(|self_type| format!("{self_type}::")).unwrap_or_default();
+            (self.visit)(format!("{prefix}{}", signature.ident), signature, block);
         }
     }
 }
@@ -57,12 +58,12 @@ impl<'ast, F: FnMut(String, &syn::Signature, &syn::Block)> Visit<'ast> for Funct
     }
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
-        let before = self.self_type.take();
+        let outer_type = self.self_type.take();
         if let syn::Type::Path(path) = &*item.self_ty {
             self.self_type = path.path.segments.last().map(|last| last.ident.to_string());
         }
         visit::visit_item_impl(self, item);
-        self.self_type = before;
+        self.self_type = outer_type;
     }
 
     fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {

@@ -21,7 +21,8 @@ pub fn build(
     mutants: Vec<GeneratedMutant>,
 ) -> Result<(Vec<GeneratedMutant>, Vec<Suite>), CliError> {
     let spinner = spinner(String::new());
-    let changed: BTreeSet<String> = mutants.iter().map(|one| sources.package(&one.path)).collect();
+    let changed: BTreeSet<String> =
+        mutants.iter().map(|generated| sources.package(&generated.path)).collect();
     let combine_all = |mutants: &[GeneratedMutant]| {
         combine(sources, mutants, |text, versions, path| program::with_versions(text, versions, Some(path)))
     };
@@ -37,8 +38,8 @@ pub fn build(
     spinner.finish_and_clear();
     match built {
         BuildOutcome::Suites(suites) => Ok((mutants, suites)),
-        BuildOutcome::CompileError(said) => Err(CliError::failed(format!(
-            "the mutants fail to compile when combined into one program:\n{said}"
+        BuildOutcome::CompileError(stderr) => Err(CliError::failed(format!(
+            "the mutants fail to compile when combined into one program:\n{stderr}"
         ))),
     }
 }
@@ -57,12 +58,12 @@ pub fn keep_valid<T>(
         if errors.is_empty() {
             return Ok(mutants);
         }
-        let mut refused = BTreeSet::new();
+        let mut invalid = BTreeSet::new();
         for error in &errors {
-            let place = error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
-            refused.extend(place);
+            let culprit = error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
+            invalid.extend(culprit);
         }
-        if refused.is_empty() {
+        if invalid.is_empty() {
             return Err(CliError::failed(format!(
                 "the solution does not compile with the mutants, and the errors do not point to any of \
                  them:\n{}",
@@ -72,7 +73,7 @@ pub fn keep_valid<T>(
         let mut number = 0;
         mutants.retain(|_| {
             number += 1;
-            !refused.contains(&number)
+            !invalid.contains(&number)
         });
     }
     Err(CliError::failed(format!("the mutants still do not compile after {MAX_ROUNDS} rounds")))
@@ -94,14 +95,15 @@ pub fn combine<'a>(
     generate: impl Fn(&str, &[Version], &str) -> syn::Result<Program>,
 ) -> Result<BTreeMap<String, Program>, CliError> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
-    for (number, one) in (1..).zip(mutants) {
-        let (text, body) = (sources.text(&one.path), one.mutant.body);
-        let text = one.mutant.body(text, &sources.bodies(&one.path)[body]);
-        versions.entry(&one.path).or_default().push(Version { body, mutant: number, text });
+    for (number, generated) in (1..).zip(mutants) {
+        let text = sources.text(&generated.path);
+        let body = generated.mutant.body;
+        let text = generated.mutant.body(text, &sources.bodies(&generated.path)[body]);
+        versions.entry(&generated.path).or_default().push(Version { body, mutant: number, text });
     }
     let program = |(path, versions): (&str, Vec<Version>)| {
         let program = generate(sources.text(path), &versions, path)
-            .map_err(|why| CliError::usage(format!("{path}: {why}")))?;
+            .map_err(|error| CliError::usage(format!("{path}: {error}")))?;
         Ok((path.to_owned(), program))
     };
     versions.into_iter().map(program).collect()

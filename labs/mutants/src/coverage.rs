@@ -29,6 +29,6 @@ pub fn blocks_covered_by(
     std::fs::write(&file, "").with_context(|| format!("cannot write {}", file.display()))?;
     let binary = binary.with_results(folder.path()).with_variable(MUTANT_VAR, &PROBE.to_string());
     run(&binary.with_variable(COVERAGE_VAR, &file.to_string_lossy()))?;
-    let marks = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-    Ok(marks.lines().map(str::to_owned).collect())
+    let blocks = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
+    Ok(blocks.lines().map(str::to_owned).collect())
 }

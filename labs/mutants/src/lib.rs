@@ -126,7 +126,8 @@ impl Mutant {
                 None => line,
             }
         };
-        let (old, new) = (one_line(&text[self.at.clone()]), one_line(&self.new));
+        let old = one_line(&text[self.at.clone()]);
+        let new = one_line(&self.new);
         match (old.is_empty(), new.is_empty()) {
             (_, true) => format!("without `{old}`"),
             (true, _) => format!("`{new}` is added"),

@@ -28,12 +28,15 @@ impl Names {
     /// Returns the possible replacements for a variant.
     pub(crate) fn variants_like<'a>(
         &'a self,
-        of: &str,
+        enum_name: &str,
         variant: &'a str,
     ) -> impl Iterator<Item = &'a String> {
-        let all = self.variants.get(of).map_or(&[][..], Vec::as_slice);
-        let holds = all.iter().find(|(name, _)| name == variant).map(|(_, holds)| holds);
-        all.iter().filter(move |(name, other)| name != variant && Some(other) == holds).map(|(name, _)| name)
+        let variants = self.variants.get(enum_name).map_or(&[][..], Vec::as_slice);
+        let payload = variants.iter().find(|(name, _)| name == variant).map(|(_, payload)| payload);
+        variants
+            .iter()
+            .filter(move |(name, other)| name != variant && Some(other) == payload)
+            .map(|(name, _)| name)
     }
 }
 
@@ -50,19 +53,19 @@ impl<'ast> Visit<'ast> for Names {
             .filter_map(|field| Some((field.ident.as_ref()?.to_string(), type_text(&field.ty))))
             .collect();
         for (name, kind) in &fields {
-            let alike = fields.iter().filter(|(other, same)| other != name && same == kind);
-            self.fields.entry(name.clone()).or_default().extend(alike.map(|(other, _)| other.clone()));
+            let similar = fields.iter().filter(|(other, other_kind)| other != name && other_kind == kind);
+            self.fields.entry(name.clone()).or_default().extend(similar.map(|(other, _)| other.clone()));
         }
         visit::visit_item_struct(self, item);
     }
 
     fn visit_item_enum(&mut self, item: &'ast syn::ItemEnum) {
         let variants = item.variants.iter().map(|variant| {
-            let holds = match &variant.fields {
+            let payload = match &variant.fields {
                 syn::Fields::Unit => String::new(),
                 fields => type_text(fields),
             };
-            (variant.ident.to_string(), holds)
+            (variant.ident.to_string(), payload)
         });
         self.variants.insert(item.ident.to_string(), variants.collect());
         visit::visit_item_enum(self, item);

@@ -52,10 +52,10 @@ pub struct Program {
 impl Program {
     /// Returns the mutant whose version contains these bytes.
     pub fn mutant_at(&self, bytes: &Range<usize>) -> Option<usize> {
-        let inside = |place: &Range<usize>| place.start <= bytes.start && bytes.end <= place.end;
+        let contains = |range: &Range<usize>| range.start <= bytes.start && bytes.end <= range.end;
         self.ranges
             .iter()
-            .find(|(mutant, place)| *mutant != PROBE && inside(place))
+            .find(|(mutant, range)| *mutant != PROBE && contains(range))
             .map(|(mutant, _)| *mutant)
     }
 }
@@ -101,26 +101,26 @@ fn generate(
     max_iterations: Option<u32>,
     path: Option<&str>,
 ) -> syn::Result<Program> {
-    let ending =
+    let with_limits =
         |body: &str| max_iterations.map_or_else(|| body.to_owned(), |max| with_loop_limits(body, max));
     let mut program = Program::default();
-    let mut done = 0;
+    let mut copied = 0;
     for (number, body) in bodies(original)?.into_iter().enumerate() {
-        program.text.push_str(&original[done..body.bytes.start]);
-        done = body.bytes.end;
-        let own: Vec<&Version> = versions.iter().filter(|version| version.body == number).collect();
-        if own.is_empty() {
-            program.text.push_str(&ending(&original[body.bytes]));
+        program.text.push_str(&original[copied..body.bytes.start]);
+        copied = body.bytes.end;
+        let body_versions: Vec<&Version> = versions.iter().filter(|version| version.body == number).collect();
+        if body_versions.is_empty() {
+            program.text.push_str(&with_limits(&original[body.bytes]));
             continue;
         }
         let mut arms: Vec<(usize, String)> =
-            own.iter().map(|version| (version.mutant, ending(&version.text))).collect();
+            body_versions.iter().map(|version| (version.mutant, with_limits(&version.text))).collect();
         if let Some(path) = path {
             arms.push((PROBE, with_coverage(path, original, &body.bytes)?));
         }
-        write_dispatch(selector, &arms, &ending(&original[body.bytes]), &mut program);
+        write_dispatch(selector, &arms, &with_limits(&original[body.bytes]), &mut program);
     }
-    program.text.push_str(&original[done..]);
+    program.text.push_str(&original[copied..]);
     Ok(program)
 }
 
@@ -151,17 +151,18 @@ pub fn blocks(text: &str) -> syn::Result<Vec<Range<usize>>> {
 ///
 /// Decision: blocks are identified by number. Byte offsets would shift with every comment edit, and would no longer
 /// match a cached program.
-pub fn block_name(path: &str, blocks: &[Range<usize>], at: &Range<usize>) -> String {
-    let around = blocks.iter().rposition(|block| block.start < at.start && at.end < block.end);
-    format!("{path}#{}", around.map_or(0, |number| number + 1))
+pub fn block_name(path: &str, blocks: &[Range<usize>], range: &Range<usize>) -> String {
+    let enclosing = blocks.iter().rposition(|block| block.start < range.start && range.end < block.end);
+    format!("{path}#{}", enclosing.map_or(0, |number| number + 1))
 }
 
 /// Instruments each block of a function body to record the first time that the block is entered.
 fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<String> {
-    let (mut out, mut done) = (String::new(), body.start);
+    let mut out = String::new();
+    let mut copied = body.start;
     let blocks = (1..).zip(blocks(text)?);
     for (number, block) in blocks.filter(|(_, block)| body.start <= block.start && block.end <= body.end) {
-        let inside = block.start + 1;
+        let offset = block.start + 1;
         let _ = write!(
             out,
             "{} {{ static SEEN: std::sync::Once = std::sync::Once::new(); SEEN.call_once(|| {{
@@ -170,11 +171,11 @@ fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<Str
                     let _ = std::io::Write::write_all(&mut file.expect(\"the list can be written\"), b\"{path}#{number}\\n\");
                 }}
             }}); }} ",
-            &text[done..inside]
+            &text[copied..offset]
         );
-        done = inside;
+        copied = offset;
     }
-    out.push_str(&text[done..body.end]);
+    out.push_str(&text[copied..body.end]);
     Ok(out)
 }
 
@@ -194,44 +195,47 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
         return body.to_owned();
     }
     let Ok(block) = syn::parse_str::<syn::Block>(body) else { return body.to_owned() };
-    let mut loops = Loops(Vec::new(), max_iterations);
+    let mut loops = Loops { insertions: Vec::new(), max_iterations };
     loops.visit_block(&block);
     // If two insertions have the same position, the one for the outer loop comes first.
-    loops.0.sort_by_key(|(at, _)| *at);
-    let (mut out, mut done) = (String::with_capacity(body.len()), 0);
-    for (at, text) in loops.0 {
-        out.push_str(&body[done..at]);
+    loops.insertions.sort_by_key(|(offset, _)| *offset);
+    let mut out = String::with_capacity(body.len());
+    let mut copied = 0;
+    for (offset, text) in loops.insertions {
+        out.push_str(&body[copied..offset]);
         out.push_str(&text);
-        done = at;
+        copied = offset;
     }
-    out.push_str(&body[done..]);
+    out.push_str(&body[copied..]);
     out
 }
 
 /// The text to insert at each position, and the maximum number of iterations.
-struct Loops(Vec<(usize, String)>, u32);
+struct Loops {
+    insertions: Vec<(usize, String)>,
+    max_iterations: u32,
+}
 
 impl Loops {
-    fn add(&mut self, whole: &impl syn::spanned::Spanned, block: &syn::Block) {
-        let whole = whole.span().byte_range();
-        let inside = block.brace_token.span.open().byte_range().end;
-        self.0.push((whole.start, "{ let mut __turns = 0_u32; ".to_owned()));
-        self.0.push((
-            inside,
-            format!(" __turns += 1; if __turns > {} {{ panic!(\"a loop never ends\") }} ", self.1),
-        ));
-        self.0.push((whole.end, " }".to_owned()));
+    fn add(&mut self, range: &impl syn::spanned::Spanned, block: &syn::Block) {
+        let range = range.span().byte_range();
+        let body_start = block.brace_token.span.open().byte_range().end;
+        let max = self.max_iterations;
+        let check = format!(" __turns += 1; if __turns > {max} {{ panic!(\"a loop never ends\") }} ");
+        self.insertions.push((range.start, "{ let mut __turns = 0_u32; ".to_owned()));
+        self.insertions.push((body_start, check));
+        self.insertions.push((range.end, " }".to_owned()));
     }
 }
 
 impl<'ast> Visit<'ast> for Loops {
-    fn visit_expr_loop(&mut self, one: &'ast syn::ExprLoop) {
-        self.add(one, &one.body);
-        visit::visit_expr_loop(self, one);
+    fn visit_expr_loop(&mut self, node: &'ast syn::ExprLoop) {
+        self.add(node, &node.body);
+        visit::visit_expr_loop(self, node);
     }
 
-    fn visit_expr_while(&mut self, one: &'ast syn::ExprWhile) {
-        self.add(one, &one.body);
-        visit::visit_expr_while(self, one);
+    fn visit_expr_while(&mut self, node: &'ast syn::ExprWhile) {
+        self.add(node, &node.body);
+        visit::visit_expr_while(self, node);
     }
 }

@@ -57,10 +57,10 @@ pub struct MarkerError {
 /// function. Only the first such marker is reported.
 pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let lines: Vec<&str> = text.lines().collect();
-    let markers = lines.iter().enumerate().filter_map(|(at, line)| {
+    let markers = lines.iter().enumerate().filter_map(|(index, line)| {
         let rest = line.trim().strip_prefix(MARKER)?;
         // `// regional` is an ordinary comment.
-        (rest.is_empty() || rest.starts_with([' ', ':'])).then_some((at + 1, rest))
+        (rest.is_empty() || rest.starts_with([' ', ':'])).then_some((index + 1, rest))
     });
     let markers: Vec<(usize, &str)> = markers.collect();
     if markers.is_empty() {
@@ -69,21 +69,18 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let functions = functions(text)?;
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
-        let wrong = |sentence: &str| MarkerError { line, sentence: sentence.to_owned() };
-        let (lab, sentence) = lab_and_sentence(marker).ok_or_else(|| {
-            wrong(
-                "invalid marker; expected `// region lab2a: What the student has to \
-                write.`",
-            )
+        let error_at = |message: &str| MarkerError { line, sentence: message.to_owned() };
+        let (lab, message) = lab_and_sentence(marker).ok_or_else(|| {
+            error_at("invalid marker; expected `// region lab2a: What the student has to write.`")
         })?;
         let function = function_below(line, &functions, &lines).ok_or_else(|| {
-            wrong(
+            error_at(
                 "no function directly below this marker; put the marker above the function whose body is \
                  the solution, or among its attributes",
             )
         })?;
         if let Some(other) = regions.iter().find(|region| region.body.contains(&function.body.start)) {
-            return Err(wrong(&format!(
+            return Err(error_at(&format!(
                 "`{}` already belongs to the region on line {}; a function can have only one marker",
                 function.name, other.line
             )));
@@ -91,12 +88,15 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
         let last_line = text[..function.body.end].rfind('\n').map_or(0, |newline| newline + 1);
         regions.push(Region {
             lab: lab.to_owned(),
-            sentence: sentence.to_owned(),
+            sentence: message.to_owned(),
             function: function.name.clone(),
             output: function.output.clone().map(|output| text[output].to_owned()),
             line,
             body: function.body.clone(),
-            indent: text[last_line..].chars().take_while(|c| matches!(c, ' ' | '\t')).collect(),
+            indent: text[last_line..]
+                .chars()
+                .take_while(|character| matches!(character, ' ' | '\t'))
+                .collect(),
         });
     }
     Ok(regions)
@@ -104,15 +104,17 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
 
 /// Splits the rest of a marker line, after [`MARKER`], into the part and the sentence.
 fn lab_and_sentence(rest: &str) -> Option<(&str, &str)> {
-    let (lab, sentence) = rest.strip_prefix(' ')?.split_once(':')?;
-    let (lab, sentence) = (lab.trim(), sentence.trim());
-    (!lab.is_empty() && !lab.contains(' ') && !sentence.is_empty()).then_some((lab, sentence))
+    let (lab, description) = rest.strip_prefix(' ')?.split_once(':')?;
+    let lab = lab.trim();
+    let description = description.trim();
+    (!lab.is_empty() && !lab.contains(' ') && !description.is_empty()).then_some((lab, description))
 }
 
 /// Returns the next function below this line, if there are only comments, blank lines and the function's own attributes
 /// in between.
 fn function_below<'a>(marker: usize, functions: &'a [Function], lines: &[&str]) -> Option<&'a Function> {
-    let next = functions.iter().filter(|function| function.line > marker).min_by_key(|one| one.line)?;
+    let next =
+        functions.iter().filter(|function| function.line > marker).min_by_key(|function| function.line)?;
     let mut between = lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
     between.all(|line| line.is_empty() || line.starts_with("//")).then_some(next)
 }
@@ -126,13 +128,14 @@ pub fn replace_bodies<'a>(
 ) -> String {
     let mut regions: Vec<&Region> = regions.into_iter().collect();
     regions.sort_by_key(|region| region.body.start);
-    let (mut out, mut done) = (String::with_capacity(text.len()), 0);
+    let mut out = String::with_capacity(text.len());
+    let mut copied = 0;
     for region in regions {
-        out.push_str(&text[done..region.body.start]);
+        out.push_str(&text[copied..region.body.start]);
         out.push_str(&new_body(region, region.body(text)));
-        done = region.body.end;
+        copied = region.body.end;
     }
-    out.push_str(&text[done..]);
+    out.push_str(&text[copied..]);
     out
 }
 
@@ -160,9 +163,9 @@ struct Function {
 
 /// Returns the functions of a file. A function comes before the functions nested in it.
 fn functions(text: &str) -> Result<Vec<Function>, MarkerError> {
-    let file = crate::parse(text).map_err(|why| MarkerError {
-        line: why.span().start().line,
-        sentence: format!("invalid Rust: {why}"),
+    let file = crate::parse(text).map_err(|error| MarkerError {
+        line: error.span().start().line,
+        sentence: format!("invalid Rust: {error}"),
     })?;
     let mut functions = Functions(Vec::new());
     functions.visit_file(&file);
@@ -173,7 +176,6 @@ struct Functions(Vec<Function>);
 
 impl Functions {
     fn add(&mut self, item: &impl Spanned, signature: &syn::Signature, body: &syn::Block) {
-        let braces = body.brace_token.span;
         let output = match &signature.output {
             syn::ReturnType::Type(_, output) => Some(output.span().byte_range()),
             syn::ReturnType::Default => None,
@@ -183,7 +185,7 @@ impl Functions {
             output,
             first_line: item.span().start().line,
             line: signature.ident.span().start().line,
-            body: braces.open().byte_range().start..braces.close().byte_range().end,
+            body: crate::bodies::bytes(body),
         });
     }
 }

@@ -24,16 +24,16 @@ const EMBEDDED_FILE: &str = labs::student_files::PATH;
 /// Returns the directory for a copy of the course at `root`. Git ignores its contents.
 ///
 /// # Errors
-/// Returns an error message if the directory cannot be written.
+/// Returns an error if the directory cannot be written.
 pub fn copy_directory(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let copies = root.join(files::COPIES_DIR);
-    let place = copies.join(name);
-    let made =
-        std::fs::create_dir_all(&place).and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
-    made.map_err(|why| {
-        anyhow!("cannot write {}: {why}; check free disk space and permissions", place.display())
+    let directory = copies.join(name);
+    let result =
+        std::fs::create_dir_all(&directory).and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
+    result.map_err(|error| {
+        anyhow!("cannot write {}: {error}; check free disk space and permissions", directory.display())
     })?;
-    Ok(place)
+    Ok(directory)
 }
 
 /// The packages in a copy that differ from the course's.
@@ -51,23 +51,24 @@ impl ModifiedPackages {
     /// debug info level, which Cargo uses to distinguish these packages from those in the course and in other copies.
     ///
     /// # Errors
-    /// Returns an error message if a manifest cannot be read.
+    /// Returns an error if a manifest cannot be read.
     pub fn containing<'a>(
         files: &Files,
-        differ: impl IntoIterator<Item = &'a str>,
+        changed_paths: impl IntoIterator<Item = &'a str>,
         debug: &str,
     ) -> anyhow::Result<ModifiedPackages> {
-        let mut own = ModifiedPackages::default();
-        for path in differ {
+        let mut packages = ModifiedPackages::default();
+        for path in changed_paths {
             if path == EMBEDDED_FILE {
                 // In this case, every package of the kit may differ.
-                own.folders = files.keys().filter_map(|path| folder(path, MANIFEST)).collect();
+                packages.folders = files.keys().filter_map(|path| folder(path, MANIFEST)).collect();
                 break;
             }
-            own.folders.extend(package_of(files, path));
+            packages.folders.extend(package_of(files, path));
         }
-        own.names = own.folders.iter().map(|folder| name(files, folder)).collect::<Result<_, _>>()?;
-        Ok(own.with_setting(&format!("debug={debug}")))
+        packages.names =
+            packages.folders.iter().map(|folder| name(files, folder)).collect::<Result<_, _>>()?;
+        Ok(packages.with_setting(&format!("debug={debug}")))
     }
 
     /// Returns the same packages with an additional profile setting.
@@ -100,7 +101,7 @@ impl ModifiedPackages {
     /// Copies file modification times from the course for all unmodified packages.
     ///
     /// # Errors
-    /// Returns an error message if a modification time cannot be read or set.
+    /// Returns an error if a modification time cannot be read or set.
     pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> anyhow::Result<()> {
         // Clippy checks every package again if the workspace's manifest is newer than its last run.
         let is_input = |path: &&String| path.ends_with(".rs") || path.contains("/src/") || *path == MANIFEST;
@@ -108,10 +109,10 @@ impl ModifiedPackages {
             if self.contains(files, path) {
                 continue;
             }
-            let taken = std::fs::metadata(course.join(path))
-                .and_then(|there| there.modified())
+            let result = std::fs::metadata(course.join(path))
+                .and_then(|metadata| metadata.modified())
                 .and_then(|time| File::options().append(true).open(copy.join(path))?.set_modified(time));
-            taken.with_context(|| format!("cannot set the modification time of {path}"))?;
+            result.with_context(|| format!("cannot set the modification time of {path}"))?;
         }
         Ok(())
     }
@@ -128,8 +129,8 @@ pub fn differing_files<'a>(copy: &'a Files, course: &Files) -> Vec<&'a str> {
 /// Returns the directory of the package that contains a file.
 fn package_of(files: &Files, path: &str) -> Option<String> {
     let mut folder = path;
-    while let Some((above, _)) = folder.rsplit_once('/') {
-        folder = above;
+    while let Some((parent, _)) = folder.rsplit_once('/') {
+        folder = parent;
         if files.contains_key(&format!("{folder}/{MANIFEST}")) {
             return Some(folder.to_owned());
         }
@@ -144,7 +145,7 @@ fn folder(path: &str, file: &str) -> Option<String> {
 /// Returns a parsed manifest.
 ///
 /// # Errors
-/// Returns an error message if the manifest is missing or not valid TOML.
+/// Returns an error if the manifest is missing or not valid TOML.
 pub fn parse_manifest(files: &Files, path: &str) -> anyhow::Result<DocumentMut> {
     let bytes = files.get(path).with_context(|| format!("{path} is missing from the workspace"))?;
     String::from_utf8_lossy(bytes).parse().with_context(|| format!("cannot read {path}"))

@@ -36,31 +36,29 @@ impl GeneratedMutant {
     /// Whether `name` selects this mutant. `name` can be a part, a function, a file, or a file with a line number.
     pub fn matches(&self, name: &str) -> bool {
         let file = self.path.rsplit('/').next().unwrap_or_default();
-        let place = format!("{file}:{}", self.mutant.line);
+        let location = format!("{file}:{}", self.mutant.line);
         self.lab == name
             || self.function == name
             || self.function.ends_with(&format!("::{name}"))
-            || place == name
+            || location == name
             || file == name
     }
-}
 
-impl GeneratedMutant {
     /// Returns a key that is stable across edits to the surrounding code: the change, its line of code, and a counter
     /// if the same change can be made several times on that line.
     pub fn key(&self, text: &str) -> String {
-        let begin = text[..self.mutant.at.start].rfind('\n').map_or(0, |newline| newline + 1);
-        let end = text[begin..].find('\n').map_or(text.len(), |length| begin + length);
+        let start = text[..self.mutant.at.start].rfind('\n').map_or(0, |newline| newline + 1);
+        let end = text[start..].find('\n').map_or(text.len(), |length| start + length);
         let old = text[self.mutant.at.clone()].lines().next().unwrap_or_default();
-        let before = if old.is_empty() { 0 } else { text[begin..self.mutant.at.start].matches(old).count() };
-        let place = if before == 0 { String::new() } else { format!(" ({})", before + 1) };
-        format!("{}{place} in `{}`", self.mutant.sentence(text), text[begin..end].trim())
+        let before = if old.is_empty() { 0 } else { text[start..self.mutant.at.start].matches(old).count() };
+        let occurrence = if before == 0 { String::new() } else { format!(" ({})", before + 1) };
+        format!("{}{occurrence} in `{}`", self.mutant.sentence(text), text[start..end].trim())
     }
 }
 
 /// Returns the packages whose scenarios test these mutants.
-pub fn packages(all: &[GeneratedMutant]) -> BTreeSet<String> {
-    all.iter().map(|one| one.package.clone()).collect()
+pub fn packages(mutants: &[GeneratedMutant]) -> BTreeSet<String> {
+    mutants.iter().map(|mutant| mutant.package.clone()).collect()
 }
 
 /// A source file of the solution.
@@ -86,14 +84,14 @@ impl Sources {
     ///
     /// # Errors
     /// Returns an error if a file is not valid Rust, or the list of student files cannot be read.
-    pub fn read(root: &Path, all: &Files) -> Result<Sources, CliError> {
+    pub fn read(root: &Path, workspace: &Files) -> Result<Sources, CliError> {
         let list = StudentFiles::load(root).map_err(CliError::usage)?;
-        let text = |path: &str| all.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+        let text = |path: &str| workspace.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let mut names = Names::default();
-        for path in all.keys().filter(|path| path.ends_with(".rs") && path.contains("/src/")) {
+        for path in workspace.keys().filter(|path| path.ends_with(".rs") && path.contains("/src/")) {
             if ["raft/", "labrpc/types/src/raft.rs", "kvserver/src/", "kvclient/src/"]
                 .iter()
-                .any(|of| path.starts_with(of))
+                .any(|prefix| path.starts_with(prefix))
             {
                 names.read(&text(path).unwrap_or_default());
             }
@@ -102,12 +100,12 @@ impl Sources {
         for part in list.parts.iter().filter(|part| part.lab != SCRIPT_PART) {
             for path in &part.files {
                 let Some(text) = text(path) else { continue };
-                let broken = |why: &dyn std::fmt::Display| CliError::usage(format!("{path}: {why}"));
-                let bodies = crate::bodies(&text).map_err(|why| broken(&why))?;
-                let regions = regions::find(&text).map_err(|why| broken(&why.sentence))?;
+                let invalid = |error: &dyn std::fmt::Display| CliError::usage(format!("{path}: {error}"));
+                let bodies = crate::bodies(&text).map_err(|error| invalid(&error))?;
+                let regions = regions::find(&text).map_err(|error| invalid(&error.sentence))?;
                 let lab = |body: &Body| {
-                    let inside = &text[body.bytes.clone()];
-                    let region = regions.iter().find(|region| std::ptr::eq(region.body(&text), inside));
+                    let body_text = &text[body.bytes.clone()];
+                    let region = regions.iter().find(|region| std::ptr::eq(region.body(&text), body_text));
                     // Files without markers contain a student's own design.
                     region.map_or_else(
                         || (part.lab.clone(), regions.is_empty()),
@@ -115,7 +113,7 @@ impl Sources {
                     )
                 };
                 let labs = bodies.iter().map(lab).collect();
-                let package = package_of(path, all);
+                let package = package_of(path, workspace);
                 files.entry(path.clone()).or_insert(Source { package, text, bodies, labs });
             }
         }
@@ -137,40 +135,31 @@ impl Sources {
         self.files.get(path).map_or(&[], |source| &source.bodies)
     }
 
-    /// Returns all mutants for which `wanted` is true, ordered by file and line.
+    /// Returns all mutants for which `is_selected` is true, ordered by file and line.
     pub fn generate(
         &self,
-        wanted: impl Fn(&GeneratedMutant) -> bool,
+        is_selected: impl Fn(&GeneratedMutant) -> bool,
     ) -> Result<Vec<GeneratedMutant>, CliError> {
-        Ok(self.generate_in(|_| true)?.into_iter().filter(wanted).collect())
+        Ok(self.generate_in(|_| true)?.into_iter().filter(is_selected).collect())
     }
 
-    /// Returns all mutants in the files whose paths `wanted` accepts, ordered by file and line.
-    pub fn generate_in(&self, wanted: impl Fn(&str) -> bool) -> Result<Vec<GeneratedMutant>, CliError> {
-        let mut all = Vec::new();
-        for (path, source) in self.files.iter().filter(|(path, _)| wanted(path)) {
-            let found = crate::find(&source.text, &self.names)
-                .map_err(|why| CliError::usage(format!("{path}: {why}")))?;
-            let blocks = crate::program::blocks(&source.text)
-                .map_err(|why| CliError::usage(format!("{path}: {why}")))?;
-            let generated = found.mutants.into_iter().map(|mutant| {
-                let (lab, is_students) = source.labs[mutant.body].clone();
+    /// Returns all mutants in the files whose paths `is_selected` accepts, ordered by file and line.
+    pub fn generate_in(&self, is_selected: impl Fn(&str) -> bool) -> Result<Vec<GeneratedMutant>, CliError> {
+        let mut mutants = Vec::new();
+        for (path, source) in self.files.iter().filter(|(path, _)| is_selected(path)) {
+            let invalid = |error| CliError::usage(format!("{path}: {error}"));
+            let result = crate::find(&source.text, &self.names).map_err(invalid)?;
+            let blocks = crate::program::blocks(&source.text).map_err(invalid)?;
+            let generated = result.mutants.into_iter().map(|mutant| {
+                let (lab, is_student_code) = source.labs[mutant.body].clone();
                 let package = if RAFT_PARTS.contains(&lab.as_str()) { "raft" } else { "kvserver" }.to_owned();
                 let function = source.bodies[mutant.body].name.clone();
-                let mark = crate::program::block_name(path, &blocks, &mutant.at);
-                GeneratedMutant {
-                    path: path.clone(),
-                    block: mark,
-                    function,
-                    lab,
-                    is_student_code: is_students,
-                    package,
-                    mutant,
-                }
+                let block = crate::program::block_name(path, &blocks, &mutant.at);
+                GeneratedMutant { path: path.clone(), block, function, lab, is_student_code, package, mutant }
             });
-            all.extend(generated);
+            mutants.extend(generated);
         }
-        Ok(all)
+        Ok(mutants)
     }
 }
 

@@ -10,14 +10,17 @@ fn mutated_bodies(text: &str) -> Vec<String> {
         "struct Server { commit: u64, applied: u64, log: Log } enum Role { Leader, Follower, At(u64) }",
     );
     let body = &bodies(text).expect("the text is valid Rust")[0];
-    let found = find(text, &names).expect("the text is valid Rust");
-    found.mutants.iter().map(|mutant| mutant.body(text, body)).collect()
+    let result = find(text, &names).expect("the text is valid Rust");
+    result.mutants.iter().map(|mutant| mutant.body(text, body)).collect()
 }
 
 fn assert_has_mutants(text: &str, expected: &[&str]) {
     let changed = mutated_bodies(text);
-    for one in expected {
-        assert!(changed.iter().any(|body| body == one), "{one} is missing in {changed:#?}");
+    for expected_body in expected {
+        assert!(
+            changed.iter().any(|body| body == expected_body),
+            "{expected_body} is missing in {changed:#?}"
+        );
     }
 }
 
@@ -73,8 +76,8 @@ fn names_are_replaced_by_others_of_the_same_type() {
             "{ g(a + 1, self.commit, Role::Leader) }",
         ],
     );
-    let all = mutated_bodies("fn f(&self, a: u64, c: bool) { g(a, self.commit) }");
-    assert!(!all.iter().any(|body| body.contains("g(c") || body.contains("self.log")), "{all:#?}");
+    let mutated = mutated_bodies("fn f(&self, a: u64, c: bool) { g(a, self.commit) }");
+    assert!(!mutated.iter().any(|body| body.contains("g(c") || body.contains("self.log")), "{mutated:#?}");
 }
 
 #[test]
@@ -92,15 +95,18 @@ fn match_arms_get_the_body_of_a_neighbour() {
 
 #[test]
 fn changes_without_effect_are_skipped() {
-    let lacks = |text: &str, unwanted: &[&str]| {
+    let assert_absent = |text: &str, unwanted: &[&str]| {
         let changed = mutated_bodies(text);
         assert!(changed.iter().all(|body| !unwanted.contains(&body.as_str())), "{changed:#?}");
     };
-    lacks("fn f(a: u64) -> bool { a == 0 }", &["{ a <= 0 }", "{ a >= 0 }"]);
-    lacks("fn f(a: u64) -> bool { a > 0 }", &["{ a >= 0 }"]);
-    lacks("fn f() -> bool { g(); false }", &["{ g(); return false; false }"]);
-    lacks("fn f() -> Result<(), E> { g()?; Ok(()) }", &["{ g()?; return Ok(Default::default()); Ok(()) }"]);
-    lacks("fn f() { assert_eq!(a, b); g(); }", &["{  g(); }"]);
+    assert_absent("fn f(a: u64) -> bool { a == 0 }", &["{ a <= 0 }", "{ a >= 0 }"]);
+    assert_absent("fn f(a: u64) -> bool { a > 0 }", &["{ a >= 0 }"]);
+    assert_absent("fn f() -> bool { g(); false }", &["{ g(); return false; false }"]);
+    assert_absent(
+        "fn f() -> Result<(), E> { g()?; Ok(()) }",
+        &["{ g()?; return Ok(Default::default()); Ok(()) }"],
+    );
+    assert_absent("fn f() { assert_eq!(a, b); g(); }", &["{  g(); }"]);
     assert_has_mutants(
         "fn f() -> bool { g(); false }",
         &["{ g(); return true; false }", "{ return false; g(); false }"],
@@ -113,8 +119,8 @@ fn macros_with_expressions_are_changed_and_others_reported() {
         "fn f(a: u64) -> Vec<u64> { vec![a.max(3)] }",
         &["{ vec![a.min(3)] }", "{ vec![a] }", "{ vec![a.max(4)] }"],
     );
-    let odd = "fn f(a: u64) -> bool {\n    matches!(a, x if x > 2)\n}";
-    assert_eq!(find(odd, &Names::default()).expect("the text is valid Rust").not_covered, [2]);
+    let unsupported = "fn f(a: u64) -> bool {\n    matches!(a, x if x > 2)\n}";
+    assert_eq!(find(unsupported, &Names::default()).expect("the text is valid Rust").not_covered, [2]);
 }
 
 #[test]
@@ -129,15 +135,15 @@ fn every_change_to_the_solution_stays_within_one_function() {
         "raft/wal/src/recover.rs",
     ] {
         let text = std::fs::read_to_string(root.join(path)).expect("the file exists");
-        let all = bodies(&text).expect("the text is valid Rust");
+        let all_bodies = bodies(&text).expect("the text is valid Rust");
         for mutant in find(&text, &Names::default()).expect("the text is valid Rust").mutants {
             *kinds.entry(mutant.kind).or_default() += 1;
-            let body = &all[mutant.body].bytes;
+            let body = &all_bodies[mutant.body].bytes;
             assert!(body.start < mutant.at.start && mutant.at.end < body.end, "{path}: {mutant:?}");
-            let changed = mutant.body(&text, &all[mutant.body]);
+            let changed = mutant.body(&text, &all_bodies[mutant.body]);
             assert!(mutant.apply(&text).contains(&changed), "{path}: {mutant:?}");
-            let squeezed = |text: &str| text.split_whitespace().collect::<String>();
-            assert_ne!(squeezed(&changed), squeezed(&text[body.clone()]), "{path}: {mutant:?}");
+            let without_spaces = |text: &str| text.split_whitespace().collect::<String>();
+            assert_ne!(without_spaces(&changed), without_spaces(&text[body.clone()]), "{path}: {mutant:?}");
         }
     }
     assert_eq!(kinds.len(), 10, "not every kind of change occurs: {kinds:?}");
@@ -149,17 +155,17 @@ fn every_change_to_the_solution_stays_within_one_function() {
 fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
     let code = "/// é\nfn f(a: u64) -> bool { if a > 1 { g(); } a < 2 }\n";
     let edited = |text: &str| -> Vec<String> {
-        let found = find(text, &Names::default()).expect("the text is valid Rust");
-        found.mutants.iter().map(|mutant| mutant.apply(text)).collect()
+        let result = find(text, &Names::default()).expect("the text is valid Rust");
+        result.mutants.iter().map(|mutant| mutant.apply(text)).collect()
     };
     let plain = edited(code);
     assert!(plain.contains(&code.replace("a < 2", "a <= 2")), "{plain:#?}");
-    for before in
+    for prefix in
         ["\u{feff}", "#!/usr/bin/env -S cargo run é\n", "\u{feff}#!/bin/rust\n", "#![allow(unused)]\n"]
     {
-        let text = format!("{before}{code}");
-        let expected: Vec<String> = plain.iter().map(|one| format!("{before}{one}")).collect();
-        assert_eq!(edited(&text), expected, "after {before:?}");
+        let text = format!("{prefix}{code}");
+        let expected: Vec<String> = plain.iter().map(|mutated| format!("{prefix}{mutated}")).collect();
+        assert_eq!(edited(&text), expected, "after {prefix:?}");
         let body = &bodies(&text).expect("the text is valid Rust")[0];
         assert_eq!(&text[body.bytes.clone()], "{ if a > 1 { g(); } a < 2 }");
         let blocks = mutants::program::blocks(&text).expect("the text is valid Rust");

@@ -22,7 +22,9 @@ fn main() {
 }
 ";
 
-struct TestProgram(tempfile::TempDir);
+struct TestProgram {
+    folder: tempfile::TempDir,
+}
 
 impl TestProgram {
     fn build(path: Option<&str>) -> TestProgram {
@@ -35,9 +37,9 @@ impl TestProgram {
         ];
         let folder = tempfile::tempdir().expect("a temporary directory can be created");
         let program = with_versions(ORIGINAL, &versions, path).expect("the text is valid Rust");
-        for (mutant, place) in &program.ranges {
+        for (mutant, range) in &program.ranges {
             assert!(
-                *mutant == PROBE || program.mutant_at(&(place.start + 1..place.start + 2)) == Some(*mutant)
+                *mutant == PROBE || program.mutant_at(&(range.start + 1..range.start + 2)) == Some(*mutant)
             );
         }
         std::fs::write(folder.path().join("main.rs"), program.text).expect("the file can be written");
@@ -45,29 +47,25 @@ impl TestProgram {
         rustc.args(["--edition=2024", "-o", "program", "main.rs"]).current_dir(folder.path());
         let built = rustc.output().expect("rustc starts");
         assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-        TestProgram(folder)
+        TestProgram { folder }
     }
 
-    fn run(&self, told: Option<usize>) -> Output {
-        let mut command = Command::new(self.0.path().join("program"));
-        command.env_remove(MUTANT_VAR).envs(told.map(|told| (MUTANT_VAR, told.to_string())));
-        command.env(COVERAGE_VAR, self.0.path().join("reached")).output().expect("the program starts")
+    fn run(&self, mutant: Option<usize>) -> Output {
+        let mut command = Command::new(self.folder.path().join("program"));
+        command.env_remove(MUTANT_VAR).envs(mutant.map(|mutant| (MUTANT_VAR, mutant.to_string())));
+        command.env(COVERAGE_VAR, self.folder.path().join("reached")).output().expect("the program starts")
     }
 
-    fn stdout(&self, told: Option<usize>) -> String {
-        String::from_utf8(self.run(told).stdout).expect("the output is valid UTF-8")
+    fn stdout(&self, mutant: Option<usize>) -> String {
+        String::from_utf8(self.run(mutant).stdout).expect("the output is valid UTF-8")
     }
 }
 
 #[test]
 fn the_program_runs_the_selected_mutant() {
     let built = TestProgram::build(None);
-    assert_eq!(
-        [built.stdout(None), built.stdout(Some(0))],
-        ["6 6\n", "6 6\n"],
-        "without a mutant, the program \
-        should behave like the original"
-    );
+    let outputs = [built.stdout(None), built.stdout(Some(0))];
+    assert_eq!(outputs, ["6 6\n", "6 6\n"], "without a mutant, the program should behave like the original");
     assert_eq!([1, 2, 3].map(|mutant| built.stdout(Some(mutant))), ["50 6\n", "other\n", "1 6\n"]);
 }
 
@@ -75,19 +73,21 @@ fn the_program_runs_the_selected_mutant() {
 fn the_program_records_blocks_and_stops_endless_loops() {
     let built = TestProgram::build(Some("src/main.rs"));
     assert_eq!(built.stdout(Some(PROBE)), "6 6\n");
-    let reached = std::fs::read_to_string(built.0.path().join("reached")).expect(
-        "the program has written \
-        the file",
-    );
+    let reached = std::fs::read_to_string(built.folder.path().join("reached"))
+        .expect("the program has written the file");
     let blocks = blocks(ORIGINAL).expect("the text is valid Rust");
-    let marked = |text: &str| {
-        let at = ORIGINAL.find(text).expect("the original contains this text");
+    let count_marks = |text: &str| {
+        let offset = ORIGINAL.find(text).expect("the original contains this text");
         reached
             .lines()
-            .filter(|line| **line == block_name("src/main.rs", &blocks, &(at..at + text.len())))
+            .filter(|line| **line == block_name("src/main.rs", &blocks, &(offset..offset + text.len())))
             .count()
     };
-    assert_eq!([marked("from + self.by"), marked("println"), marked("return from")], [1, 1, 0], "{reached}");
+    assert_eq!(
+        [count_marks("from + self.by"), count_marks("println"), count_marks("return from")],
+        [1, 1, 0],
+        "{reached}"
+    );
 
     let endless = built.run(Some(4));
     assert!(String::from_utf8_lossy(&endless.stderr).contains("a loop never ends"), "{endless:?}");

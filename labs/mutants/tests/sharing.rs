@@ -25,18 +25,19 @@ fn run(root: &Path, target: &Path, arguments: &[String]) -> (String, bool) {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--offline", "--package", "own"]).args(arguments).current_dir(root);
     let output = cargo.env("CARGO_TARGET_DIR", target).output().expect("cargo starts");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{said}");
-    (String::from_utf8_lossy(&output.stdout).trim().to_owned(), said.contains("Compiling kit"))
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{stderr}");
+    (String::from_utf8_lossy(&output.stdout).trim().to_owned(), stderr.contains("Compiling kit"))
 }
 
 #[test]
 fn a_copy_shares_the_kit_and_nothing_else() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let (root, target) = (folder.path(), folder.path().join("target"));
+    let root = folder.path();
+    let target = folder.path().join("target");
     let course = course();
     files::write(&course, root).expect("the files can be written");
-    let is = |text: &str, builds: bool| (text.to_owned(), builds);
+    let outcome = |text: &str, builds: bool| (text.to_owned(), builds);
 
     // Build the copy first, so that the course has to reuse the kit that was compiled there.
     let copy = copy_directory(root, "copy").expect("the directory can be written");
@@ -44,15 +45,15 @@ fn a_copy_shares_the_kit_and_nothing_else() {
     changed
         .insert("own/src/main.rs".to_owned(), b"fn main() { println!(\"{} copy\", kit::word()) }\n".to_vec());
     files::write(&changed, &copy).expect("the files can be written");
-    let own = ModifiedPackages::containing(&changed, differing_files(&changed, &course), "false")
+    let modified = ModifiedPackages::containing(&changed, differing_files(&changed, &course), "false")
         .expect("the manifests are valid");
-    assert!(own.contains(&changed, "own/src/main.rs") && !own.contains(&changed, "kit/src/lib.rs"));
-    own.copy_mtimes(&changed, root, &copy).expect("the files have modification times");
-    assert_eq!(run(&copy, &target, own.arguments()), is("kit copy", true));
-    assert_eq!(run(root, &target, &[]), is("kit own", false));
+    assert!(modified.contains(&changed, "own/src/main.rs") && !modified.contains(&changed, "kit/src/lib.rs"));
+    modified.copy_mtimes(&changed, root, &copy).expect("the files have modification times");
+    assert_eq!(run(&copy, &target, modified.arguments()), outcome("kit copy", true));
+    assert_eq!(run(root, &target, &[]), outcome("kit own", false));
 
     // A change to the kit in the course must be detected, even if the copy compiled the kit last.
     std::fs::write(root.join("kit/src/lib.rs"), "pub fn word() -> &'static str { \"new\" }\n")
         .expect("the file can be written");
-    assert_eq!(run(root, &target, &[]), is("new own", true));
+    assert_eq!(run(root, &target, &[]), outcome("new own", true));
 }

@@ -32,13 +32,13 @@ pub struct FileMutants {
 /// # Errors
 /// Returns an error if the file is not valid Rust.
 pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
-    let mut found = FileMutants::default();
-    let mut number = 0;
+    let mut result = FileMutants::default();
+    let mut index = 0;
     for_each_function(&crate::parse(text)?, |_, signature, block| {
         let mut finder = Finder {
             text,
             names,
-            body: number,
+            body: index,
             bytes: bytes(block),
             output: match &signature.output {
                 ReturnType::Default => String::new(),
@@ -48,7 +48,7 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
             statements: BTreeSet::new(),
             closure_depth: 0,
             seen: BTreeSet::new(),
-            found: &mut found,
+            found: &mut result,
         };
         for input in &signature.inputs {
             if let syn::FnArg::Typed(input) = input {
@@ -58,10 +58,10 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
         finder.seen.insert(without_spaces(&text[bytes(block)]));
         finder.visit_block(block);
         finder.mutate_tail(block);
-        number += 1;
+        index += 1;
     });
-    found.mutants.sort_by_key(|mutant| (mutant.body, mutant.at.start, mutant.at.end));
-    Ok(found)
+    result.mutants.sort_by_key(|mutant| (mutant.body, mutant.at.start, mutant.at.end));
+    Ok(result)
 }
 
 fn without_spaces(text: &str) -> String {
@@ -93,14 +93,14 @@ impl Finder<'_> {
         &self.text[part.span().byte_range()]
     }
 
-    fn add(&mut self, kind: Kind, at: Range<usize>, new: impl Into<String>) {
+    fn add(&mut self, kind: Kind, range: Range<usize>, new: impl Into<String>) {
         let new = new.into();
         let body =
-            [&self.text[self.bytes.start..at.start], &new, &self.text[at.end..self.bytes.end]].concat();
+            [&self.text[self.bytes.start..range.start], &new, &self.text[range.end..self.bytes.end]].concat();
         // Two different edits may have the same result.
         if self.seen.insert(without_spaces(&body)) {
-            let line = self.text[..at.start].matches('\n').count() + 1;
-            self.found.mutants.push(Mutant { kind, body: self.body, line, at, new });
+            let line = self.text[..range.start].matches('\n').count() + 1;
+            self.found.mutants.push(Mutant { kind, body: self.body, line, at: range, new });
         }
     }
 
@@ -111,55 +111,57 @@ impl Finder<'_> {
     /// Adds the variables that a pattern binds.
     fn declare(&mut self, pattern: &Pat, kind: Option<String>) {
         match pattern {
-            Pat::Ident(one) => self.variables.push((one.ident.to_string(), kind)),
-            Pat::Type(one) => {
-                let kind = self.source(&one.ty).to_owned();
-                self.declare(&one.pat, Some(kind));
+            Pat::Ident(binding) => self.variables.push((binding.ident.to_string(), kind)),
+            Pat::Type(typed) => {
+                let kind = self.source(&typed.ty).to_owned();
+                self.declare(&typed.pat, Some(kind));
             }
-            Pat::Reference(one) => self.declare(&one.pat, None),
-            Pat::Paren(one) => self.declare(&one.pat, kind),
-            Pat::Guard(one) => self.declare(&one.pat, kind),
-            Pat::Tuple(all) => all.elems.iter().for_each(|one| self.declare(one, None)),
-            Pat::TupleStruct(all) => all.elems.iter().for_each(|one| self.declare(one, None)),
-            Pat::Struct(all) => all.fields.iter().for_each(|one| self.declare(&one.pat, None)),
+            Pat::Reference(reference) => self.declare(&reference.pat, None),
+            Pat::Paren(inner) => self.declare(&inner.pat, kind),
+            Pat::Guard(guarded) => self.declare(&guarded.pat, kind),
+            Pat::Tuple(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
+            Pat::TupleStruct(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
+            Pat::Struct(record) => record.fields.iter().for_each(|field| self.declare(&field.pat, None)),
             _ => {}
         }
     }
 
     /// Runs `visit`, and then removes the variables that it declared.
     fn scope(&mut self, visit: impl FnOnce(&mut Self)) {
-        let known = self.variables.len();
+        let outer_count = self.variables.len();
         visit(self);
-        self.variables.truncate(known);
+        self.variables.truncate(outer_count);
     }
 
     // ---- Statements ----------------------------------------------------------------------------------
 
-    fn mutate_statement(&mut self, block: &Block, number: usize) {
-        let one = &block.stmts[number];
-        if is_assertion(one) {
+    fn mutate_statement(&mut self, block: &Block, index: usize) {
+        let statement = &block.stmts[index];
+        if is_assertion(statement) {
             return;
         }
-        if let Stmt::Expr(_, Some(_)) = one {
-            self.statements.insert(one.span().byte_range().start);
+        if let Stmt::Expr(_, Some(_)) = statement {
+            self.statements.insert(statement.span().byte_range().start);
         }
-        if matches!(one, Stmt::Expr(..) | Stmt::Macro(_)) {
-            self.replace(Kind::Removed, one, "");
+        if matches!(statement, Stmt::Expr(..) | Stmt::Macro(_)) {
+            self.replace(Kind::Removed, statement, "");
         }
-        if let Some(next) = block.stmts.get(number + 1)
-            && !matches!(one, Stmt::Item(_))
+        if let Some(next) = block.stmts.get(index + 1)
+            && !matches!(statement, Stmt::Item(_))
             && !matches!(next, Stmt::Item(_) | Stmt::Expr(_, None))
             && !is_assertion(next)
-            && !self.are_independent(one, next)
+            && !self.are_independent(statement, next)
         {
-            let (this, that) = (one.span().byte_range(), next.span().byte_range());
-            let between = &self.text[this.end..that.start];
-            let new = [&self.text[that.clone()], between, &self.text[this.clone()]].concat();
-            self.add(Kind::Swapped, this.start..that.end, new);
+            let first = statement.span().byte_range();
+            let second = next.span().byte_range();
+            let between = &self.text[first.end..second.start];
+            let new = [&self.text[second.clone()], between, &self.text[first.clone()]].concat();
+            self.add(Kind::Swapped, first.start..second.end, new);
         }
-        let leaves = matches!(one, Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _));
-        let is_last = number + 1 == block.stmts.len();
-        if self.closure_depth == 0 && !leaves && !(is_last && self.output.is_empty()) {
+        let is_jump =
+            matches!(statement, Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _));
+        let is_last = index + 1 == block.stmts.len();
+        if self.closure_depth == 0 && !is_jump && !(is_last && self.output.is_empty()) {
             let output = self.output.as_str();
             let values: &[&str] = match output {
                 "" => &["return;"],
@@ -171,35 +173,38 @@ impl Finder<'_> {
                 _ if output.starts_with("Vec<") => &["return Vec::new();"],
                 _ => &[],
             };
-            let at = one.span().byte_range().start;
+            let offset = statement.span().byte_range().start;
             // At the end of the function, returning the same value early would change nothing.
-            let end = self.source(one).to_owned();
+            let end = self.source(statement).to_owned();
             let is_end = |value: &str| is_last && value == format!("return {end};");
             for value in values.iter().filter(|value| !is_end(value)) {
-                let line = self.text[..at].rfind('\n').map_or(0, |newline| newline + 1);
-                let indent = &self.text[line..at];
+                let line = self.text[..offset].rfind('\n').map_or(0, |newline| newline + 1);
+                let indent = &self.text[line..offset];
                 let gap =
                     if indent.trim().is_empty() && line > 0 { format!("\n{indent}") } else { " ".to_owned() };
-                self.add(Kind::Return, at..at, format!("{value}{gap}"));
+                self.add(Kind::Return, offset..offset, format!("{value}{gap}"));
             }
         }
     }
 
     /// Whether swapping these statements would be a no-op: each assigns to a place that the other does not reference,
     /// or both only bind variables without side effects.
-    fn are_independent(&self, one: &Stmt, next: &Stmt) -> bool {
-        let only_names = |one: &Stmt| {
-            matches!(one, Stmt::Local(_))
-                && !["await", "mut", "take", "next()"].iter().any(|word| self.source(one).contains(word))
+    fn are_independent(&self, statement: &Stmt, next: &Stmt) -> bool {
+        let is_pure_binding = |statement: &Stmt| {
+            matches!(statement, Stmt::Local(_))
+                && !["await", "mut", "take", "next()"]
+                    .iter()
+                    .any(|word| self.source(statement).contains(word))
         };
-        if only_names(one) && only_names(next) {
+        if is_pure_binding(statement) && is_pure_binding(next) {
             return true;
         }
-        let (Stmt::Expr(Expr::Assign(this), _), Stmt::Expr(Expr::Assign(that), _)) = (one, next) else {
+        let (Stmt::Expr(Expr::Assign(first), _), Stmt::Expr(Expr::Assign(second), _)) = (statement, next)
+        else {
             return false;
         };
-        let speaks = |all: &Stmt, place: &Expr| self.source(all).contains(self.source(place));
-        !speaks(next, &this.left) && !speaks(one, &that.left)
+        let mentions = |statement: &Stmt, target: &Expr| self.source(statement).contains(self.source(target));
+        !mentions(next, &first.left) && !mentions(statement, &second.left)
     }
 
     /// Changes the value of the block's last expression, which the function returns.
@@ -249,25 +254,27 @@ impl Finder<'_> {
     }
 
     /// Replaces a variable with others of the same type.
-    fn mutate_variable(&mut self, name: &str, at: Range<usize>, before: &str) {
-        let Some(place) = self.variables.iter().rposition(|(known, _)| known == name) else { return };
-        let own = self.variables[place].1.clone();
+    fn mutate_variable(&mut self, name: &str, range: Range<usize>, before: &str) {
+        let Some(index) = self.variables.iter().rposition(|(outer_count, _)| outer_count == name) else {
+            return;
+        };
+        let own_type = self.variables[index].1.clone();
         let mut untyped = 0;
         let mut others = Vec::new();
         for (other, kind) in self.variables.iter().rev() {
-            let may = match (&own, kind) {
-                (Some(one), Some(other)) => one.trim_start_matches('&') == other.trim_start_matches('&'),
+            let is_compatible = match (&own_type, kind) {
+                (Some(left), Some(other)) => left.trim_start_matches('&') == other.trim_start_matches('&'),
                 _ => {
                     untyped += 1;
                     untyped <= MAX_UNTYPED_CANDIDATES
                 }
             };
-            if may && other != name && !others.contains(other) {
+            if is_compatible && other != name && !others.contains(other) {
                 others.push(other.clone());
             }
         }
         for other in others {
-            self.add(Kind::Name, at.clone(), format!("{before}{other}"));
+            self.add(Kind::Name, range.clone(), format!("{before}{other}"));
         }
     }
 
@@ -278,7 +285,7 @@ impl Finder<'_> {
 
 /// Whether the statement is only an assertion. A correct program behaves the same without it.
 fn is_assertion(statement: &Stmt) -> bool {
-    let Stmt::Macro(one) = statement else { return false };
-    let name = one.mac.path.segments.last().map(|last| last.ident.to_string()).unwrap_or_default();
+    let Stmt::Macro(invocation) = statement else { return false };
+    let name = invocation.mac.path.segments.last().map(|last| last.ident.to_string()).unwrap_or_default();
     name.starts_with("assert") || name.starts_with("debug_assert")
 }

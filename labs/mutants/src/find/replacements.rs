@@ -54,24 +54,24 @@ pub(super) fn returns_bool(value: &Expr) -> bool {
         },
         _ => return false,
     };
-    ["is_", "has_", "contains", "any", "all", "eq"].iter().any(|begin| name.starts_with(begin))
+    ["is_", "has_", "contains", "any", "all", "eq"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether the condition contains a `let` pattern.
 pub(super) fn has_let(condition: &Expr) -> bool {
     match condition {
         Expr::Let(_) => true,
-        Expr::Binary(both) => has_let(&both.left) || has_let(&both.right),
+        Expr::Binary(binary) => has_let(&binary.left) || has_let(&binary.right),
         _ => false,
     }
 }
 
 /// Returns the replacements for a comparison: its negation, and variants that shift the boundary.
 pub(super) fn comparison_replacements(expression: &Expr) -> Option<&'static [&'static str]> {
-    let Expr::Binary(both) = expression else { return None };
+    let Expr::Binary(binary) = expression else { return None };
     // Indexes, terms and counts are never negative, so changing the boundary at 0 would have no effect.
-    let is_zero = matches!(&*both.right, Expr::Lit(one) if matches!(&one.lit, Lit::Int(number) if number.base10_digits() == "0"));
-    Some(match both.op {
+    let is_zero = matches!(&*binary.right, Expr::Lit(literal) if matches!(&literal.lit, Lit::Int(number) if number.base10_digits() == "0"));
+    Some(match binary.op {
         BinOp::Eq(_) if is_zero => &["!="],
         BinOp::Ne(_) | BinOp::Gt(_) if is_zero => &["=="],
         BinOp::Lt(_) => &["<=", ">=", "=="],

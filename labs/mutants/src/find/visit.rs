@@ -13,10 +13,10 @@ use syn::{BinOp, Block, Expr, Lit, Pat, Token, UnOp};
 
 impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_block(&mut self, block: &'ast Block) {
-        self.scope(|this| {
+        self.scope(|finder| {
             for (number, statement) in block.stmts.iter().enumerate() {
-                this.mutate_statement(block, number);
-                this.visit_stmt(statement);
+                finder.mutate_statement(block, number);
+                finder.visit_stmt(statement);
             }
         });
     }
@@ -29,128 +29,129 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         self.declare(&local.pat, None);
     }
 
-    fn visit_expr_if(&mut self, one: &'ast syn::ExprIf) {
-        self.scope(|this| {
-            this.mutate_condition(&one.cond);
-            this.visit_expr(&one.cond);
-            this.visit_block(&one.then_branch);
+    fn visit_expr_if(&mut self, node: &'ast syn::ExprIf) {
+        self.scope(|finder| {
+            finder.mutate_condition(&node.cond);
+            finder.visit_expr(&node.cond);
+            finder.visit_block(&node.then_branch);
         });
-        if let Some((word, other)) = &one.else_branch {
-            let from = one.then_branch.span().byte_range().end;
+        if let Some((_, other)) = &node.else_branch {
+            let from = node.then_branch.span().byte_range().end;
             if matches!(**other, Expr::Block(_)) {
                 self.add(Kind::Removed, from..other.span().byte_range().end, "");
             }
-            let _ = word;
+
             self.visit_expr(other);
         }
     }
 
-    fn visit_expr_let(&mut self, one: &'ast syn::ExprLet) {
-        visit::visit_expr_let(self, one);
-        self.declare(&one.pat, None);
+    fn visit_expr_let(&mut self, node: &'ast syn::ExprLet) {
+        visit::visit_expr_let(self, node);
+        self.declare(&node.pat, None);
     }
 
-    fn visit_expr_while(&mut self, one: &'ast syn::ExprWhile) {
-        self.replace(Kind::Operator, &one.while_token, "if");
-        self.scope(|this| visit::visit_expr_while(this, one));
+    fn visit_expr_while(&mut self, node: &'ast syn::ExprWhile) {
+        self.replace(Kind::Operator, &node.while_token, "if");
+        self.scope(|finder| visit::visit_expr_while(finder, node));
     }
 
-    fn visit_expr_for_loop(&mut self, one: &'ast syn::ExprForLoop) {
-        self.visit_expr(&one.expr);
-        self.scope(|this| {
-            this.declare(&one.pat, None);
-            this.visit_block(&one.body);
+    fn visit_expr_for_loop(&mut self, node: &'ast syn::ExprForLoop) {
+        self.visit_expr(&node.expr);
+        self.scope(|finder| {
+            finder.declare(&node.pat, None);
+            finder.visit_block(&node.body);
         });
     }
 
-    fn visit_expr_match(&mut self, one: &'ast syn::ExprMatch) {
-        self.visit_expr(&one.expr);
-        for (number, arm) in one.arms.iter().enumerate() {
-            let neighbours = [number.checked_sub(1), Some(number + 1)];
-            for neighbour in neighbours.into_iter().flatten().filter_map(|place| one.arms.get(place)) {
-                let new = self.source(&neighbour.body).to_owned();
+    fn visit_expr_match(&mut self, node: &'ast syn::ExprMatch) {
+        self.visit_expr(&node.expr);
+        for (number, arm) in node.arms.iter().enumerate() {
+            let neighbors = [number.checked_sub(1), Some(number + 1)];
+            for neighbor in neighbors.into_iter().flatten().filter_map(|index| node.arms.get(index)) {
+                let new = self.source(&neighbor.body).to_owned();
                 self.replace(Kind::Arm, &arm.body, new);
             }
-            self.scope(|this| {
-                this.declare(&arm.pat, None);
+            self.scope(|finder| {
+                finder.declare(&arm.pat, None);
                 if let Pat::Guard(guarded) = &arm.pat {
                     let from = guarded.pat.span().byte_range().end;
-                    this.add(Kind::Condition, from..guarded.guard.span().byte_range().end, "");
-                    this.mutate_condition(&guarded.guard);
-                    this.visit_expr(&guarded.guard);
+                    finder.add(Kind::Condition, from..guarded.guard.span().byte_range().end, "");
+                    finder.mutate_condition(&guarded.guard);
+                    finder.visit_expr(&guarded.guard);
                 }
-                this.mutate_value(&arm.body);
-                this.visit_expr(&arm.body);
+                finder.mutate_value(&arm.body);
+                finder.visit_expr(&arm.body);
             });
         }
     }
 
-    fn visit_expr_closure(&mut self, one: &'ast syn::ExprClosure) {
+    fn visit_expr_closure(&mut self, node: &'ast syn::ExprClosure) {
         self.closure_depth += 1;
-        self.scope(|this| {
-            one.inputs.iter().for_each(|input| this.declare(input, None));
-            this.mutate_value(&one.body);
-            this.visit_expr(&one.body);
+        self.scope(|finder| {
+            node.inputs.iter().for_each(|input| finder.declare(input, None));
+            finder.mutate_value(&node.body);
+            finder.visit_expr(&node.body);
         });
         self.closure_depth -= 1;
     }
 
-    fn visit_expr_async(&mut self, one: &'ast syn::ExprAsync) {
+    fn visit_expr_async(&mut self, node: &'ast syn::ExprAsync) {
         self.closure_depth += 1;
-        visit::visit_expr_async(self, one);
+        visit::visit_expr_async(self, node);
         self.closure_depth -= 1;
     }
 
-    fn visit_expr_binary(&mut self, one: &'ast syn::ExprBinary) {
-        let (left, right) = (self.source(&one.left).to_owned(), self.source(&one.right).to_owned());
-        match one.op {
+    fn visit_expr_binary(&mut self, node: &'ast syn::ExprBinary) {
+        let left = self.source(&node.left).to_owned();
+        let right = self.source(&node.right).to_owned();
+        match node.op {
             BinOp::And(_) | BinOp::Or(_) => {
-                self.replace(Kind::Condition, one, left);
-                self.replace(Kind::Condition, one, right);
-                let other = if matches!(one.op, BinOp::And(_)) { "||" } else { "&&" };
-                self.replace(Kind::Operator, &one.op, other);
-                for side in [&one.left, &one.right] {
+                self.replace(Kind::Condition, node, left);
+                self.replace(Kind::Condition, node, right);
+                let other = if matches!(node.op, BinOp::And(_)) { "||" } else { "&&" };
+                self.replace(Kind::Operator, &node.op, other);
+                for side in [&node.left, &node.right] {
                     if returns_bool(side) {
-                        let not = format!("!{}", self.source(&**side));
-                        self.replace(Kind::Condition, side, not);
+                        let negated = format!("!{}", self.source(&**side));
+                        self.replace(Kind::Condition, side, negated);
                     }
                 }
             }
             _ => {
-                let as_expression = Expr::Binary(one.clone());
+                let as_expression = Expr::Binary(node.clone());
                 for other in comparison_replacements(&as_expression).unwrap_or_default() {
-                    self.replace(Kind::Comparison, &one.op, *other);
+                    self.replace(Kind::Comparison, &node.op, *other);
                 }
-                for other in arithmetic_replacements(&one.op) {
-                    self.replace(Kind::Operator, &one.op, *other);
+                for other in arithmetic_replacements(&node.op) {
+                    self.replace(Kind::Operator, &node.op, *other);
                 }
-                if matches!(one.op, BinOp::Add(_) | BinOp::Sub(_)) {
-                    self.replace(Kind::OffByOne, one, left);
+                if matches!(node.op, BinOp::Add(_) | BinOp::Sub(_)) {
+                    self.replace(Kind::OffByOne, node, left);
                 }
             }
         }
-        visit::visit_expr_binary(self, one);
+        visit::visit_expr_binary(self, node);
     }
 
-    fn visit_expr_unary(&mut self, one: &'ast syn::ExprUnary) {
-        if matches!(one.op, UnOp::Not(_)) {
-            let inside = self.source(&one.expr).to_owned();
-            self.replace(Kind::Condition, one, inside);
+    fn visit_expr_unary(&mut self, node: &'ast syn::ExprUnary) {
+        if matches!(node.op, UnOp::Not(_)) {
+            let operand = self.source(&node.expr).to_owned();
+            self.replace(Kind::Condition, node, operand);
         }
-        visit::visit_expr_unary(self, one);
+        visit::visit_expr_unary(self, node);
     }
 
-    fn visit_expr_lit(&mut self, one: &'ast syn::ExprLit) {
-        match &one.lit {
+    fn visit_expr_lit(&mut self, node: &'ast syn::ExprLit) {
+        match &node.lit {
             Lit::Bool(value) => {
                 let other = !value.value;
-                self.replace(Kind::Condition, one, other.to_string());
+                self.replace(Kind::Condition, node, other.to_string());
             }
             Lit::Int(value) => {
                 if let Ok(number) = value.base10_parse::<u64>() {
-                    self.replace(Kind::OffByOne, one, format!("{}{}", number + 1, value.suffix()));
-                    if let Some(less) = number.checked_sub(1) {
-                        self.replace(Kind::OffByOne, one, format!("{less}{}", value.suffix()));
+                    self.replace(Kind::OffByOne, node, format!("{}{}", number + 1, value.suffix()));
+                    if let Some(predecessor) = number.checked_sub(1) {
+                        self.replace(Kind::OffByOne, node, format!("{predecessor}{}", value.suffix()));
                     }
                 }
             }
@@ -158,116 +159,119 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         }
     }
 
-    fn visit_expr_range(&mut self, one: &'ast syn::ExprRange) {
-        if one.end.is_some() {
-            let other = if matches!(one.limits, syn::RangeLimits::Closed(_)) { ".." } else { "..=" };
-            self.replace(Kind::Operator, &one.limits, other);
+    fn visit_expr_range(&mut self, node: &'ast syn::ExprRange) {
+        if node.end.is_some() {
+            let other = if matches!(node.limits, syn::RangeLimits::Closed(_)) { ".." } else { "..=" };
+            self.replace(Kind::Operator, &node.limits, other);
         }
-        for end in [&one.start, &one.end].into_iter().flatten() {
+        for end in [&node.start, &node.end].into_iter().flatten() {
             self.mutate_value(end);
         }
-        visit::visit_expr_range(self, one);
+        visit::visit_expr_range(self, node);
     }
 
-    fn visit_expr_assign(&mut self, one: &'ast syn::ExprAssign) {
-        self.mutate_value(&one.right);
-        visit::visit_expr_assign(self, one);
+    fn visit_expr_assign(&mut self, node: &'ast syn::ExprAssign) {
+        self.mutate_value(&node.right);
+        visit::visit_expr_assign(self, node);
     }
 
-    fn visit_expr_call(&mut self, one: &'ast syn::ExprCall) {
-        if self.source(&one.func) == "Some" {
-            self.replace(Kind::Name, one, "None");
+    fn visit_expr_call(&mut self, node: &'ast syn::ExprCall) {
+        if self.source(&node.func) == "Some" {
+            self.replace(Kind::Name, node, "None");
         }
-        self.mutate_arguments(&one.args);
-        visit::visit_expr_call(self, one);
+        self.mutate_arguments(&node.args);
+        visit::visit_expr_call(self, node);
     }
 
-    fn visit_expr_method_call(&mut self, one: &'ast syn::ExprMethodCall) {
-        let name = one.method.to_string();
+    fn visit_expr_method_call(&mut self, node: &'ast syn::ExprMethodCall) {
+        let name = node.method.to_string();
         for pair in METHOD_PAIRS.iter().filter(|pair| pair.contains(&name.as_str())) {
             let other = if pair[0] == name { pair[1] } else { pair[0] };
-            self.replace(Kind::Operator, &one.method, other);
+            self.replace(Kind::Operator, &node.method, other);
         }
         // If the call is a whole statement, removing only the call would leave a statement with no effect. Removing the
         // whole statement is a separate change.
-        let is_statement = self.statements.contains(&one.span().byte_range().start);
+        let is_statement = self.statements.contains(&node.span().byte_range().start);
         if !NEVER_REMOVED.contains(&name.as_str()) && !is_statement {
-            let receiver = self.source(&one.receiver).to_owned();
-            self.replace(Kind::Call, one, receiver);
-            if let Some(argument) = one.args.first().filter(|_| one.args.len() == 1) {
+            let receiver = self.source(&node.receiver).to_owned();
+            self.replace(Kind::Call, node, receiver);
+            if let Some(argument) = node.args.first().filter(|_| node.args.len() == 1) {
                 let argument = self.source(argument).to_owned();
-                self.replace(Kind::Call, one, argument);
+                self.replace(Kind::Call, node, argument);
             }
         }
-        self.mutate_arguments(&one.args);
-        visit::visit_expr_method_call(self, one);
+        self.mutate_arguments(&node.args);
+        visit::visit_expr_method_call(self, node);
     }
 
-    fn visit_field_value(&mut self, one: &'ast syn::FieldValue) {
-        if one.colon_token.is_some() {
-            self.mutate_value(&one.expr);
-            self.visit_expr(&one.expr);
-        } else if let syn::Member::Named(name) = &one.member {
-            let (name, at) = (name.to_string(), one.span().byte_range());
+    fn visit_field_value(&mut self, node: &'ast syn::FieldValue) {
+        if node.colon_token.is_some() {
+            self.mutate_value(&node.expr);
+            self.visit_expr(&node.expr);
+        } else if let syn::Member::Named(name) = &node.member {
+            let name = name.to_string();
+            let range = node.span().byte_range();
             for new in ["+ 1", "- 1"] {
-                self.add(Kind::OffByOne, at.clone(), format!("{name}: {name} {new}"));
+                self.add(Kind::OffByOne, range.clone(), format!("{name}: {name} {new}"));
             }
-            self.mutate_variable(&name, at, &format!("{name}: "));
+            self.mutate_variable(&name, range, &format!("{name}: "));
         }
     }
 
-    fn visit_expr_field(&mut self, one: &'ast syn::ExprField) {
-        if let syn::Member::Named(name) = &one.member {
+    fn visit_expr_field(&mut self, node: &'ast syn::ExprField) {
+        if let syn::Member::Named(name) = &node.member {
             let others: Vec<String> = self.names.fields_like(&name.to_string()).cloned().collect();
             for other in others {
                 self.replace(Kind::Name, name, other);
             }
         }
-        visit::visit_expr_field(self, one);
+        visit::visit_expr_field(self, node);
     }
 
-    fn visit_expr_path(&mut self, one: &'ast syn::ExprPath) {
-        if let Some(name) = one.path.get_ident() {
-            let (name, at) = (name.to_string(), one.span().byte_range());
-            self.mutate_variable(&name, at, "");
+    fn visit_expr_path(&mut self, node: &'ast syn::ExprPath) {
+        if let Some(name) = node.path.get_ident() {
+            let name = name.to_string();
+            let range = node.span().byte_range();
+            self.mutate_variable(&name, range, "");
             return;
         }
-        let mut last = one.path.segments.iter().rev();
-        if let (Some(variant), Some(of)) = (last.next(), last.next()) {
+        let mut last = node.path.segments.iter().rev();
+        if let (Some(variant), Some(enum_name)) = (last.next(), last.next()) {
             let names = self.names;
-            let (of, name) = (of.ident.to_string(), variant.ident.to_string());
-            for other in names.variants_like(&of, &name) {
+            let enum_name = enum_name.ident.to_string();
+            let name = variant.ident.to_string();
+            for other in names.variants_like(&enum_name, &name) {
                 self.replace(Kind::Name, &variant.ident, other);
             }
         }
     }
 
-    fn visit_expr_return(&mut self, one: &'ast syn::ExprReturn) {
-        if let Some(value) = &one.expr {
+    fn visit_expr_return(&mut self, node: &'ast syn::ExprReturn) {
+        if let Some(value) = &node.expr {
             self.mutate_value(value);
         }
-        visit::visit_expr_return(self, one);
+        visit::visit_expr_return(self, node);
     }
 
-    fn visit_expr_break(&mut self, one: &'ast syn::ExprBreak) {
-        if one.expr.is_none() && one.label.is_none() {
-            self.replace(Kind::Operator, one, "continue");
+    fn visit_expr_break(&mut self, node: &'ast syn::ExprBreak) {
+        if node.expr.is_none() && node.label.is_none() {
+            self.replace(Kind::Operator, node, "continue");
         }
-        visit::visit_expr_break(self, one);
+        visit::visit_expr_break(self, node);
     }
 
-    fn visit_expr_continue(&mut self, one: &'ast syn::ExprContinue) {
-        if one.label.is_none() {
-            self.replace(Kind::Operator, one, "break");
+    fn visit_expr_continue(&mut self, node: &'ast syn::ExprContinue) {
+        if node.label.is_none() {
+            self.replace(Kind::Operator, node, "break");
         }
     }
 
-    fn visit_macro(&mut self, one: &'ast syn::Macro) {
-        match one.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
+    fn visit_macro(&mut self, node: &'ast syn::Macro) {
+        match node.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
             Ok(arguments) => {
                 // `Visit` requires the tree and the file to have the same lifetime, but this tree is local to this
                 // function.
-                let mut inside = Finder {
+                let mut nested = Finder {
                     found: &mut *self.found,
                     variables: self.variables.clone(),
                     bytes: self.bytes.clone(),
@@ -276,10 +280,10 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                     output: self.output.clone(),
                     ..*self
                 };
-                arguments.iter().for_each(|argument| inside.visit_expr(argument));
-                self.seen = inside.seen;
+                arguments.iter().for_each(|argument| nested.visit_expr(argument));
+                self.seen = nested.seen;
             }
-            Err(_) => self.found.not_covered.push(one.span().start().line),
+            Err(_) => self.found.not_covered.push(node.span().start().line),
         }
     }
 }
