@@ -42,50 +42,49 @@ struct CachedBuild {
 }
 
 impl MutatedProgram {
-    /// Builds the program for a part, or reuses the cached build if the code has not changed. `most` limits the number
+    /// Builds the program for a part, or reuses the cached build if the code has not changed. `max_changes` limits the number
     /// of changes, because each one adds to the build time.
     ///
     /// # Errors
     /// Returns an error if the part is unknown or the code does not compile.
-    pub fn open(workspace: &Workspace, part: &str, most: Option<usize>) -> Result<MutatedProgram, CliError> {
+    pub fn open(
+        workspace: &Workspace,
+        part: &str,
+        max_changes: Option<usize>,
+    ) -> Result<MutatedProgram, CliError> {
         let files = files::read_workspace(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let position = |lab: &str| list.parts.iter().position(|part| part.lab == lab);
-        let all = sources.generate(|one| position(&one.lab) <= position(part))?;
-        let all = select_changes(all, part, most.unwrap_or(usize::MAX));
-        let Some(first) = all.first() else { return Err(unknown_part_error(&list, part)) };
-        let place = sharing::copy_directory(&workspace.root, "mutants")?;
-        let note = place.join(format!("{part}.json"));
+        let candidates = sources.generate(|change| position(&change.lab) <= position(part))?;
+        let candidates = select_changes(candidates, part, max_changes.unwrap_or(usize::MAX));
+        let Some(first) = candidates.first() else { return Err(unknown_part_error(&list, part)) };
+        let directory = sharing::copy_directory(&workspace.root, "mutants")?;
+        let cache_file = directory.join(format!("{part}.json"));
         let code = fingerprint::code(&files)?;
-        let code = format!("{code}-{}-{FORMAT_VERSION}", all.len());
-        if let Some((changes, suites)) = load_cached_build(&note, &code, &all) {
-            return Ok(MutatedProgram {
-                root: workspace.root.clone(),
-                sources,
-                changes,
-                suites,
-                fingerprint: code,
-            });
+        let code = format!("{code}-{}-{FORMAT_VERSION}", candidates.len());
+        let root = workspace.root.clone();
+        if let Some((changes, suites)) = load_cached_build(&cache_file, &code, &candidates) {
+            return Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code });
         }
-        remove_programs(&note);
+        remove_programs(&cache_file);
         let mut tree = Tree::open(&workspace.root, &files)?;
         tree.build_quickly();
         // Several parts share a package, and several workspaces may share a build directory.
         let name = format!("{part}-{code}");
         let (changes, suites) =
-            compile::build(&mut tree, &sources, &first.package.clone(), &name, all.clone())?;
+            compile::build(&mut tree, &sources, &first.package.clone(), &name, candidates.clone())?;
         drop(tree);
-        let is_kept = |one: &GeneratedMutant| {
-            changes.iter().any(|kept| (&kept.path, &kept.mutant) == (&one.path, &one.mutant))
+        let is_kept = |change: &GeneratedMutant| {
+            changes.iter().any(|other| (&other.path, &other.mutant) == (&change.path, &change.mutant))
         };
-        let kept = (0..all.len()).filter(|place| is_kept(&all[*place])).collect();
+        let kept_indexes = (0..candidates.len()).filter(|index| is_kept(&candidates[*index])).collect();
         let programs =
             suites.iter().map(|suite| (suite.binary.path().to_owned(), suite.binary.directory().to_owned()));
-        let built = CachedBuild { code: code.clone(), kept, programs: programs.collect() };
+        let built = CachedBuild { code: code.clone(), kept: kept_indexes, programs: programs.collect() };
         // If the cache entry cannot be written, the next run builds the program again.
-        let _ = std::fs::write(&note, serde_json::to_vec(&built).unwrap_or_default());
-        Ok(MutatedProgram { root: workspace.root.clone(), sources, changes, suites, fingerprint: code })
+        let _ = std::fs::write(&cache_file, serde_json::to_vec(&built).unwrap_or_default());
+        Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code })
     }
 
     /// Whether runs can be converted to scripts. Only the Raft tests support this.
@@ -100,8 +99,9 @@ impl MutatedProgram {
 }
 
 /// Deletes the binaries from the previous build.
-fn remove_programs(note: &Path) {
-    let built = std::fs::read(note).ok().and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
+fn remove_programs(cache_file: &Path) {
+    let built =
+        std::fs::read(cache_file).ok().and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
     for (path, _) in built.into_iter().flat_map(|built| built.programs) {
         // The file may have been deleted already.
         let _ = std::fs::remove_file(path);
@@ -110,16 +110,16 @@ fn remove_programs(note: &Path) {
 
 /// Returns the cached build if it is valid for this code.
 fn load_cached_build(
-    note: &Path,
+    cache_file: &Path,
     code: &str,
-    all: &[GeneratedMutant],
+    candidates: &[GeneratedMutant],
 ) -> Option<(Vec<GeneratedMutant>, Vec<Suite>)> {
-    let built: CachedBuild = serde_json::from_slice(&std::fs::read(note).ok()?).ok()?;
+    let built: CachedBuild = serde_json::from_slice(&std::fs::read(cache_file).ok()?).ok()?;
     if built.code != code || built.programs.iter().any(|(path, _)| !path.is_file()) {
         return None;
     }
     let changes: Option<Vec<GeneratedMutant>> =
-        built.kept.iter().map(|place| all.get(*place).cloned()).collect();
+        built.kept.iter().map(|index| candidates.get(*index).cloned()).collect();
     let programs = built.programs.into_iter().map(|(path, directory)| Binary::at(path, directory));
     Some((changes?, list_suites(programs.collect()).ok()?))
 }
@@ -130,27 +130,33 @@ fn load_cached_build(
 /// Decision: a function is selected with all of its changes or not at all, because the questions compare them.
 /// Functions that students write come before provided ones. Within each group the order is random, so that the
 /// questions are not always about the first functions in a file.
-pub fn select_changes(all: Vec<GeneratedMutant>, part: &str, most: usize) -> Vec<GeneratedMutant> {
-    let Some(package) = all.iter().find(|one| one.lab == part).map(|one| one.package.clone()) else {
+pub fn select_changes(
+    candidates: Vec<GeneratedMutant>,
+    part: &str,
+    max_changes: usize,
+) -> Vec<GeneratedMutant> {
+    let Some(package) =
+        candidates.iter().find(|change| change.lab == part).map(|change| change.package.clone())
+    else {
         return Vec::new();
     };
     let mut functions: BTreeMap<(String, usize), Vec<GeneratedMutant>> = BTreeMap::new();
-    for one in all.into_iter().filter(|one| one.package == package) {
-        functions.entry((one.path.clone(), one.mutant.body)).or_default().push(one);
+    for change in candidates.into_iter().filter(|change| change.package == package) {
+        functions.entry((change.path.clone(), change.mutant.body)).or_default().push(change);
     }
     let mut functions: Vec<Vec<GeneratedMutant>> = functions.into_values().collect();
     let size = functions.iter().map(Vec::len).sum::<usize>();
     fastrand::Rng::with_seed(size as u64).shuffle(&mut functions);
     functions.sort_by_key(|changes| (changes[0].lab != part, !changes[0].is_student_code));
-    let mut chosen: Vec<GeneratedMutant> = Vec::new();
+    let mut selected: Vec<GeneratedMutant> = Vec::new();
     for changes in functions {
-        let enough = if changes[0].lab == part { most } else { most.min(MIN_CHANGES) };
-        if chosen.len() < enough {
-            chosen.extend(changes);
+        let limit = if changes[0].lab == part { max_changes } else { max_changes.min(MIN_CHANGES) };
+        if selected.len() < limit {
+            selected.extend(changes);
         }
     }
-    chosen.sort_by_key(|one| (one.path.clone(), one.mutant.at.start, one.mutant.at.end));
-    chosen
+    selected.sort_by_key(|change| (change.path.clone(), change.mutant.at.start, change.mutant.at.end));
+    selected
 }
 
 fn unknown_part_error(list: &StudentFiles, part: &str) -> CliError {

@@ -21,7 +21,7 @@ const WIDTH: usize = 80;
 #[derive(Debug, Default)]
 struct Score {
     /// Correct answers and total questions about the student's own code.
-    own: (usize, usize),
+    own_code: (usize, usize),
     /// Correct answers and total questions about Raft in general.
     raft: (usize, usize),
 }
@@ -36,7 +36,8 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     }
     let workspace = Workspace::current()?;
     let seed = arguments.seed();
-    let (part, count) = (arguments.part.as_str(), arguments.count.get());
+    let part = arguments.part.as_str();
+    let count = arguments.count.get();
     let mut ask: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
         if RAFT_PARTS.contains(&part) && !arguments.page {
             let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
@@ -62,18 +63,20 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
         }
         println!("\nQuestion {number} of {count}\n");
         print!("{}", format_question(&question));
-        let Some(answer) = read_answer(question.choices.len())? else { break };
+        let Some(answer) = read_answer(question.choices.len()).context("cannot read your answer")? else {
+            break;
+        };
         print!("\n{}", format_explanation(&question, answer));
-        let of = if question.is_about_own_code { &mut score.own } else { &mut score.raft };
-        of.0 += usize::from(answer == question.right);
-        of.1 += 1;
+        let tally = if question.is_about_own_code { &mut score.own_code } else { &mut score.raft };
+        tally.0 += usize::from(answer == question.right);
+        tally.1 += 1;
     }
     if arguments.json {
         return Ok(ExitCode::SUCCESS);
     }
     println!(
         "\n{}\nTo get the same questions again: cargo labs quiz {} --seed {seed}",
-        score.sentence(),
+        score.summary(),
         arguments.part
     );
     Ok(ExitCode::SUCCESS)
@@ -110,11 +113,11 @@ fn run_in_browser(mut maker: QuestionMaker, arguments: &Arguments) -> Result<Exi
 }
 
 impl Score {
-    fn sentence(&self) -> String {
-        let Score { own, raft } = self;
+    fn summary(&self) -> String {
+        let Score { own_code, raft } = self;
         format!(
             "Correct answers: {} of {} about your own code, {} of {} about Raft.",
-            own.0, own.1, raft.0, raft.1
+            own_code.0, own_code.1, raft.0, raft.1
         )
     }
 }
@@ -134,8 +137,8 @@ pub fn format_question(question: &Question) -> String {
 
 /// Explains the correct answer, and what the other choices mean.
 pub fn format_explanation(question: &Question, answer: usize) -> String {
-    let is_right = answer == question.right;
-    let mut out = if is_right {
+    let is_correct = answer == question.right;
+    let mut out = if is_correct {
         "Yes.\n".to_owned()
     } else {
         format!("Incorrect. The answer is {}.\n", question.right + 1)
@@ -144,7 +147,7 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
         out.push_str(&format!("\n{}\n", question.after));
     }
     for (number, choice) in question.choices.iter().enumerate() {
-        if number != question.right && (is_right || number == answer) {
+        if number != question.right && (is_correct || number == answer) {
             out.push_str(&wrap(&format!("  {} {}", number + 1, choice.why), "    "));
         }
     }
@@ -160,13 +163,12 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
 }
 
 /// Reads the number of a choice. Returns `None` if the user quits.
-fn read_answer(choices: usize) -> Result<Option<usize>, CliError> {
-    let unread = |why| CliError::failed(format!("cannot read your answer: {why}"));
+fn read_answer(choices: usize) -> std::io::Result<Option<usize>> {
     loop {
         print!("\nYour answer (1 to {choices}, or q to quit): ");
-        std::io::stdout().flush().map_err(unread)?;
+        std::io::stdout().flush()?;
         let mut line = String::new();
-        if std::io::stdin().lock().read_line(&mut line).map_err(unread)? == 0 {
+        if std::io::stdin().lock().read_line(&mut line)? == 0 {
             println!();
             return Ok(None);
         }

@@ -14,12 +14,15 @@ pub type Outcome = Vec<String>;
 pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
     let is_common = |phrase: &String| outcomes.iter().all(|outcome| outcome.contains(phrase));
     let choice = |outcome: &Outcome| {
-        let mut own: Vec<&str> = outcome.iter().filter(|one| !is_common(one)).map(String::as_str).collect();
-        let more = own.len() > MAX_PHRASES;
-        own.truncate(MAX_PHRASES);
-        match own.as_slice() {
+        let mut unique_phrases: Vec<&str> =
+            outcome.iter().filter(|phrase| !is_common(phrase)).map(String::as_str).collect();
+        let is_truncated = unique_phrases.len() > MAX_PHRASES;
+        unique_phrases.truncate(MAX_PHRASES);
+        match unique_phrases.as_slice() {
             [] => "none of these".to_owned(),
-            own => format!("{}{}", own.join("; "), if more { "; …" } else { "" }),
+            unique_phrases => {
+                format!("{}{}", unique_phrases.join("; "), if is_truncated { "; …" } else { "" })
+            }
         }
     };
     outcomes.iter().map(choice).collect()
@@ -36,46 +39,47 @@ pub struct Fork {
 
 impl Fork {
     /// Returns the step in which two runs diverge. `records` is the original run, and `other` the changed run from
-    /// position `place` on. Returns `None` if the difference does not belong to one step, for example if only the time
+    /// position `index` on. Returns `None` if the difference does not belong to one step, for example if only the time
     /// differs.
-    pub fn at(records: &[Record], place: usize, other: &[Record]) -> Option<Fork> {
-        let (own, other) = (records.get(place)?, other.first()?);
-        let last = place.checked_sub(1).map(|last| Step::from_record(&records[last]));
+    pub fn at(records: &[Record], index: usize, other: &[Record]) -> Option<Fork> {
+        let original = records.get(index)?;
+        let other = other.first()?;
+        let last = index.checked_sub(1).map(|last| Step::from_record(&records[last]));
         // One run is still in this step, but the other may already have moved on.
-        let goes_on =
-            last.filter(|last| *last == Step::from_record(own) || *last == Step::from_record(other));
-        let step = goes_on
-            .or_else(|| Some(Step::from_record(own)).filter(|step| *step == Step::from_record(other)))?;
-        Some(Fork { step, position: place })
+        let continued =
+            last.filter(|last| *last == Step::from_record(original) || *last == Step::from_record(other));
+        let step = continued
+            .or_else(|| Some(Step::from_record(original)).filter(|step| *step == Step::from_record(other)))?;
+        Some(Fork { step, position: index })
     }
 
     /// Returns the step in which a server behaves differently in the other run, if there is one.
-    pub fn between(own: &Trace, other: &Trace) -> Option<Fork> {
-        let (place, other) = own.diverges_from(other)?;
-        let records = own.records();
-        let fork = Fork::at(&records, place, &other)?;
-        (fork.outcome(&records[place..]) != fork.outcome(&other)).then_some(fork)
+    pub fn between(original: &Trace, other: &Trace) -> Option<Fork> {
+        let (index, other) = original.diverges_from(other)?;
+        let records = original.records();
+        let fork = Fork::at(&records, index, &other)?;
+        (fork.outcome(&records[index..]) != fork.outcome(&other)).then_some(fork)
     }
 
     /// Returns the position of the step's last record.
     pub fn end(self, records: &[Record]) -> usize {
-        let now = records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
-        let last = now.enumerate().filter(|(_, record)| record.at.node == self.step.node).last();
-        self.position + last.map_or(0, |(place, _)| place)
+        let simultaneous = records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
+        let last = simultaneous.enumerate().filter(|(_, record)| record.at.node == self.step.node).last();
+        self.position + last.map_or(0, |(index, _)| index)
     }
 
     /// Returns what the server does from this position on, as short phrases.
     pub fn outcome(self, rest: &[Record]) -> Outcome {
         let step: Vec<&Record> = self.step.rest(rest).collect();
-        let mut told = Outcome::new();
-        for (number, record) in step.iter().enumerate() {
-            let again = step[number + 1..].iter().any(|next| supersedes(&next.event, &record.event));
+        let mut phrases = Outcome::new();
+        for (index, record) in step.iter().enumerate() {
+            let is_superseded = step[index + 1..].iter().any(|next| supersedes(&next.event, &record.event));
             let phrase = phrase(record);
-            if is_action(&record.event) && !again && !told.contains(&phrase) {
-                told.push(phrase);
+            if is_action(&record.event) && !is_superseded && !phrases.contains(&phrase) {
+                phrases.push(phrase);
             }
         }
-        told
+        phrases
     }
 }
 

@@ -16,8 +16,8 @@ impl QuestionMaker {
         let numbers = self.reachable_changes(&run)?;
         let changed = self.measure_effects(&run, &records, &numbers)?;
         let mut forks: BTreeMap<usize, (Fork, Outcomes)> = BTreeMap::new();
-        let parted = |(number, changed): (&usize, &ChangeEffect)| Some((*number, changed.fork.clone()?));
-        for (number, (fork, outcome)) in changed.iter().filter_map(parted) {
+        let with_fork = |(number, changed): (&usize, &ChangeEffect)| Some((*number, changed.fork.clone()?));
+        for (number, (fork, outcome)) in changed.iter().filter_map(with_fork) {
             let (_, outcomes) = forks.entry(fork.position).or_insert_with(|| (fork, Outcomes::new()));
             outcomes.entry(outcome).or_default().push(number);
         }
@@ -30,9 +30,9 @@ impl QuestionMaker {
 
     /// Returns this run's forks that no question has used yet. Forks in functions that have not been asked about come
     /// first.
-    pub(crate) fn unused_forks<'a>(&mut self, played: &'a ReplayedRun) -> Vec<&'a (Fork, Outcomes)> {
-        let mut forks: Vec<_> = played.forks.iter().collect();
-        forks.retain(|(fork, _)| !self.moments.contains(&played.moment(*fork)));
+    pub(crate) fn unused_forks<'a>(&mut self, replayed: &'a ReplayedRun) -> Vec<&'a (Fork, Outcomes)> {
+        let mut forks: Vec<_> = replayed.forks.iter().collect();
+        forks.retain(|(fork, _)| !self.moments.contains(&replayed.moment(*fork)));
         self.rng.shuffle(&mut forks);
         forks.sort_by_key(|(_, outcomes)| self.used_functions.contains(&self.function_name(outcomes)));
         forks
@@ -46,8 +46,8 @@ impl QuestionMaker {
     ) -> Result<BTreeMap<usize, ChangeEffect>, CliError> {
         self.replay_each(run, numbers, |other: Trace| {
             let [rule, consequence] = [true, false].map(|rules| consequence(&other.line, rules));
-            let fork = run.trace.diverges_from(&other).and_then(|(place, other)| {
-                Fork::at(records, place, &other).map(|fork| (fork, fork.outcome(&other)))
+            let fork = run.trace.diverges_from(&other).and_then(|(index, other)| {
+                Fork::at(records, index, &other).map(|fork| (fork, fork.outcome(&other)))
             });
             Some(ChangeEffect { fork, rule, consequence })
         })
@@ -55,20 +55,21 @@ impl QuestionMaker {
 
     /// Whether the original code and these changes behave the same when rerun. If a program depends on the clock or on
     /// hash map order, questions about it have no single correct answer.
-    pub(crate) fn is_repeatable(&self, played: &ReplayedRun, changes: &[usize]) -> Result<bool, CliError> {
-        let own =
-            self.replay_each(&played.run, &[0], |again| again.is_same_as(&played.run.trace).then_some(()))?;
-        if own.is_empty() {
+    pub(crate) fn is_repeatable(&self, replayed: &ReplayedRun, changes: &[usize]) -> Result<bool, CliError> {
+        let baseline = self.replay_each(&replayed.run, &[0], |replay| {
+            replay.is_same_as(&replayed.run.trace).then_some(())
+        })?;
+        if baseline.is_empty() {
             return Ok(false);
         }
-        let again = self.measure_effects(&played.run, &played.records, changes)?;
-        Ok(changes.iter().all(|change| again.get(change) == played.effects.get(change)))
+        let replay = self.measure_effects(&replayed.run, &replayed.records, changes)?;
+        Ok(changes.iter().all(|change| replay.get(change) == replayed.effects.get(change)))
     }
 
     /// Records what a question was about, so that it is not asked again.
-    pub(crate) fn remember(&mut self, played: &ReplayedRun, fork: Fork, outcomes: &Outcomes) {
+    pub(crate) fn remember(&mut self, replayed: &ReplayedRun, fork: Fork, outcomes: &Outcomes) {
         self.used_functions.push(self.function_name(outcomes));
-        self.moments.insert(played.moment(fork));
+        self.moments.insert(replayed.moment(fork));
     }
 
     /// Returns the function that contains these changes.

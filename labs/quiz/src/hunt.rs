@@ -50,19 +50,18 @@ pub struct PlantedBug {
 pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let part = &arguments.part;
-    let note = sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
+    let solution_file = sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
     if arguments.reveal {
-        let text = std::fs::read_to_string(&note).map_err(|_| {
+        let text = std::fs::read_to_string(&solution_file).map_err(|_| {
             CliError::usage(format!(
-                "no bug has been planted in {part} yet; to plant one, run `cargo labs \
-                hunt {part}`"
+                "no bug has been planted in {part} yet; to plant one, run `cargo labs hunt {part}`"
             ))
         })?;
         print!("{text}");
         return Ok(ExitCode::SUCCESS);
     }
-    let beside = workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
-    let folder = arguments.folder.clone().unwrap_or(beside);
+    let default_folder = workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
+    let folder = arguments.folder.clone().unwrap_or(default_folder);
     if arguments.measure.is_none() && folder.exists() {
         return Err(CliError::usage(format!(
             "{} already exists; choose another directory with --folder, or delete it",
@@ -81,7 +80,8 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         format_diff(&planted.change, &maker.code().sources),
         planted.failing_tests.join(", ")
     );
-    std::fs::write(&note, revealed).with_context(|| format!("cannot write {}", note.display()))?;
+    std::fs::write(&solution_file, revealed)
+        .with_context(|| format!("cannot write {}", solution_file.display()))?;
     plant(&workspace, &planted.change, maker.code(), &folder)?;
     println!(
         "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests fail because of \
@@ -99,20 +99,18 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
 
 /// Samples `count` bugs and prints how hard each is to find, as one line of JSON per bug.
 fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError> {
-    let mut left = count;
+    let mut remaining = count;
     for number in maker.candidates()? {
-        if left == 0 {
+        if remaining == 0 {
             break;
         }
-        if let Some(PlantedBug { change, failing_tests: noticed_by, tests, breaks, steps }) =
-            maker.evaluate(number)?
-        {
-            let what = describe_change(&change, &maker.code().sources);
+        if let Some(PlantedBug { change, failing_tests, tests, breaks, steps }) = maker.evaluate(number)? {
+            let description = describe_change(&change, &maker.code().sources);
             let line = json!({
-                "change": what, "noticed_by": noticed_by, "tests": tests, "breaks": breaks, "steps": steps,
+                "change": description, "noticed_by": failing_tests, "tests": tests, "breaks": breaks, "steps": steps,
             });
             println!("{line}");
-            left -= 1;
+            remaining -= 1;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -128,7 +126,7 @@ fn plant(
 ) -> Result<(), CliError> {
     let mut files = files::read_workspace(&workspace.root)?;
     files.insert(change.path.clone(), change.mutant.apply(code.sources.text(&change.path)).into_bytes());
-    files::write(&files, folder).map_err(CliError::failed)
+    Ok(files::write(&files, folder)?)
 }
 
 impl QuestionMaker {
@@ -149,15 +147,15 @@ impl QuestionMaker {
     /// Returns the changes in the functions that students write for this part, in random order.
     fn candidates(&mut self) -> Result<Vec<usize>, CliError> {
         // A test failure that occurs even without the change would be blamed on the planted bug.
-        let own = self.run_all_tests(0, |_| false)?;
-        if let Some(failed) = own.iter().find(|line| line.verdict != RunVerdict::Pass) {
+        let baseline = self.run_all_tests(0, |_| false)?;
+        if let Some(failed) = baseline.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
                 "your code fails {} with seed {}; a bug can be planted only in code that passes all tests \
                  of the part",
                 failed.scenario, failed.seed
             )));
         }
-        if let Some(name) = self.unfinished_test(&own) {
+        if let Some(name) = self.unfinished_test(&baseline) {
             return Err(CliError::usage(format!("your code times out in test {name}; fix that first")));
         }
         let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).collect();
@@ -173,28 +171,23 @@ impl QuestionMaker {
             lines.iter().filter(|line| line.verdict != RunVerdict::Pass).cloned().collect()
         };
         // Each test stops at its first failure, so no test is listed twice.
-        let is_seen = |failed: &[RunLine]| {
+        let is_detectable = |failed: &[RunLine]| {
             failed.len() * 2 <= tests && failed.iter().all(|line| broken_check(line).is_some())
         };
-        let lines = self.run_all_tests(number, |lines| !is_seen(&failed(lines)))?;
+        let lines = self.run_all_tests(number, |lines| !is_detectable(&failed(lines)))?;
         let mut failed = failed(&lines);
         // A run that does not finish cannot be shown in the debugger.
-        if failed.is_empty() || !is_seen(&failed) || self.unfinished_test(&lines).is_some() {
+        if failed.is_empty() || !is_detectable(&failed) || self.unfinished_test(&lines).is_some() {
             return Ok(None);
         }
-        let noticed_by = failed.iter().map(|line| line.scenario.clone()).collect();
+        let failing_tests = failed.iter().map(|line| line.scenario.clone()).collect();
         failed.sort_by_key(|line| line.events);
         let steps = failed.iter().find_map(|line| self.steps(number, line));
         if steps.is_some_and(|steps| steps > MAX_STEPS) {
             return Ok(None);
         }
-        Ok(Some(PlantedBug {
-            change: self.change(number).clone(),
-            failing_tests: noticed_by,
-            tests,
-            breaks: failed.iter().filter_map(broken_check).collect(),
-            steps,
-        }))
+        let breaks = failed.iter().filter_map(broken_check).collect();
+        Ok(Some(PlantedBug { change: self.change(number).clone(), failing_tests, tests, breaks, steps }))
     }
 
     /// Returns the number of steps that the debugger shows for this run.
@@ -225,9 +218,9 @@ fn compiles_without_warnings(
     let files = files::read_workspace(&workspace.root)?;
     let mut tree = Tree::open(&workspace.root, &files)?;
     let packages = BTreeSet::from([code.sources.package(&change.path)]);
-    let own = code.sources.text(&change.path).to_owned();
-    let before = tree.warnings(&BTreeMap::from([(change.path.clone(), own.clone())]), &packages)?;
+    let original = code.sources.text(&change.path).to_owned();
+    let before = tree.warnings(&BTreeMap::from([(change.path.clone(), original.clone())]), &packages)?;
     let after =
-        tree.warnings(&BTreeMap::from([(change.path.clone(), change.mutant.apply(&own))]), &packages)?;
+        tree.warnings(&BTreeMap::from([(change.path.clone(), change.mutant.apply(&original))]), &packages)?;
     Ok(after.len() <= before.len())
 }

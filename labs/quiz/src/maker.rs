@@ -59,7 +59,7 @@ pub struct QuestionMaker {
     /// Tests that produced a run that was too long.
     long_tests: BTreeSet<String>,
     /// The runs used for questions so far, each with its remaining question quota.
-    played: Vec<(ReplayedRun, usize)>,
+    replayed_runs: Vec<(ReplayedRun, usize)>,
     per_run: usize,
 }
 
@@ -70,20 +70,20 @@ impl QuestionMaker {
     /// Returns an error if no temporary directory can be created.
     pub fn new(changed: MutatedProgram, part: &str, seed: u64) -> Result<QuestionMaker, CliError> {
         let folder = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
-        let (asked, moments, accepted) = Default::default();
+
         Ok(QuestionMaker {
             changed,
             part: part.to_owned(),
             rng: Rng::with_seed(seed),
             folder,
-            used_functions: asked,
-            moments,
-            accepted,
+            used_functions: Vec::new(),
+            moments: BTreeSet::new(),
+            accepted: BTreeMap::new(),
             used_topics: BTreeSet::new(),
             with_scripts: false,
             used_changes: BTreeSet::new(),
             long_tests: BTreeSet::new(),
-            played: Vec::new(),
+            replayed_runs: Vec::new(),
             per_run: MIN_PER_RUN,
         })
     }
@@ -133,19 +133,19 @@ impl QuestionMaker {
         &mut self,
         mut ask: impl FnMut(&mut Self, &ReplayedRun, usize) -> Result<Option<T>, CliError>,
     ) -> Result<Option<T>, CliError> {
-        let mut known = std::mem::take(&mut self.played);
-        let mut asked = None;
-        for (number, (played, left)) in known.iter_mut().enumerate() {
-            asked = ask(self, played, number)?;
-            if asked.is_some() {
-                *left -= 1;
+        let mut earlier_runs = std::mem::take(&mut self.replayed_runs);
+        let mut question = None;
+        for (number, (replayed, remaining)) in earlier_runs.iter_mut().enumerate() {
+            question = ask(self, replayed, number)?;
+            if question.is_some() {
+                *remaining -= 1;
                 break;
             }
         }
-        known.retain(|(_, left)| *left > 0);
-        self.played = known;
-        if asked.is_some() {
-            return Ok(asked);
+        earlier_runs.retain(|(_, remaining)| *remaining > 0);
+        self.replayed_runs = earlier_runs;
+        if question.is_some() {
+            return Ok(question);
         }
         let mut tests = self.tests();
         // Replaying an exploration with each change would take thousands of runs.
@@ -154,8 +154,8 @@ impl QuestionMaker {
                 || !self.changed.has_scripts()
                 || script_path(&test.name, &self.changed.root).is_some()
         });
-        let mut passed = !self.played.is_empty();
-        for number in self.played.len()..MAX_RUNS {
+        let mut passed = !self.replayed_runs.is_empty();
+        for number in self.replayed_runs.len()..MAX_RUNS {
             tests.retain(|(_, test)| !self.long_tests.contains(&test.name));
             let Some((binary, test)) = self.rng.choice(&tests).cloned() else { break };
             let seed = if test.seeded { self.rng.u64(0..1_000) } else { 0 };
@@ -166,12 +166,12 @@ impl QuestionMaker {
                 self.long_tests.insert(test.name);
                 continue;
             }
-            let played = self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
-            let asked = ask(self, &played, number)?;
-            let left = self.per_run - usize::from(asked.is_some());
-            self.played.push((played, left));
-            if asked.is_some() {
-                return Ok(asked);
+            let replayed = self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
+            let question = ask(self, &replayed, number)?;
+            let remaining = self.per_run - usize::from(question.is_some());
+            self.replayed_runs.push((replayed, remaining));
+            if question.is_some() {
+                return Ok(question);
             }
         }
         if passed {
@@ -185,11 +185,11 @@ impl QuestionMaker {
     }
 
     fn tests(&self) -> Vec<(Binary, Listed)> {
-        let of = |suite: &Suite| {
-            let tests = suite.scenarios.iter().filter(|one| one.part == self.part);
-            tests.map(|one| (suite.binary.clone(), one.clone())).collect::<Vec<_>>()
+        let tests_in = |suite: &Suite| {
+            let tests = suite.scenarios.iter().filter(|test| test.part == self.part);
+            tests.map(|test| (suite.binary.clone(), test.clone())).collect::<Vec<_>>()
         };
-        self.changed.suites.iter().flat_map(of).collect()
+        self.changed.suites.iter().flat_map(tests_in).collect()
     }
 
     /// Runs a test with this change. Number 0 is the unchanged code.
@@ -207,28 +207,29 @@ impl QuestionMaker {
     /// converted.
     pub(crate) fn as_script(&self, run: &Run) -> Result<Run, CliError> {
         let code = self.changed.program(&run.binary, 0);
-        let told = if self.changed.has_scripts() {
+        let converted = if self.changed.has_scripts() {
             convert_run(&code, &run.test.name, run.seed, &self.changed.root).ok()
         } else {
             None
         };
         let file = self.folder.path().join("run.script");
-        let mut same = Run { script: None, ..run.clone() };
-        if let Some((script, _)) = told.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS) {
+        let mut scripted = Run { script: None, ..run.clone() };
+        if let Some((script, _)) = converted.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS) {
             std::fs::write(&file, script.text())
                 .with_context(|| format!("cannot write {}", file.display()))?;
             let trace = Trace::from_script(&code, &file)?;
             if trace.passed() {
-                (same.script, same.trace) = (Some((script, file)), trace);
+                scripted.script = Some((script, file));
+                scripted.trace = trace;
             }
         }
-        Ok(same)
+        Ok(scripted)
     }
 
     /// Returns a random selection of the changes that can affect this run.
     pub(crate) fn reachable_changes(&mut self, run: &Run) -> Result<Vec<usize>, CliError> {
-        let marks = covered_blocks(&run.binary, &run.test.name, Seeds::Only(run.seed))?;
-        let is_reached = |number: &usize| marks.contains(&self.changed.changes[number - 1].block);
+        let covered = covered_blocks(&run.binary, &run.test.name, Seeds::Only(run.seed))?;
+        let is_reached = |number: &usize| covered.contains(&self.changed.changes[number - 1].block);
         let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).filter(is_reached).collect();
         self.rng.shuffle(&mut numbers);
         // A question about lines needs four deletions.
@@ -237,14 +238,15 @@ impl QuestionMaker {
         Ok(numbers)
     }
 
-    /// Replays the run with each of these changes, and returns the results of `look`, keyed by change number.
+    /// Replays the run with each of these changes, and returns the results of `inspect`, keyed by change number.
     pub(crate) fn replay_each<T: Send>(
         &self,
         run: &Run,
         numbers: &[usize],
-        look: impl Fn(Trace) -> Option<T> + Sync,
+        inspect: impl Fn(Trace) -> Option<T> + Sync,
     ) -> Result<BTreeMap<usize, T>, CliError> {
-        let (seen, queue) = (Mutex::new(BTreeMap::new()), Mutex::new(numbers.iter()));
+        let results = Mutex::new(BTreeMap::new());
+        let queue = Mutex::new(numbers.iter());
         let time_limit = run.trace.time_limit();
         let work = || -> Result<(), CliError> {
             loop {
@@ -257,15 +259,15 @@ impl QuestionMaker {
                     None => Trace::from_test(&program, &run.test.name, run.seed)?,
                     Some((_, script)) => Trace::from_script(&program, script).ok(),
                 };
-                let found = trace.and_then(&look).map(|found| (number, found));
-                seen.lock().expect("a worker thread panicked").extend(found);
+                let result = trace.and_then(&inspect).map(|result| (number, result));
+                results.lock().expect("a worker thread panicked").extend(result);
             }
         };
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..default_jobs()).map(|_| scope.spawn(work)).collect();
             workers.into_iter().try_for_each(|worker| worker.join().expect("a worker thread panicked"))
         })?;
-        Ok(seen.into_inner().expect("a worker thread panicked"))
+        Ok(results.into_inner().expect("a worker thread panicked"))
     }
 
     /// Runs all of the part's tests with this change, stopping each at its first failing seed. Tests that time out have
@@ -277,22 +279,17 @@ impl QuestionMaker {
     ) -> Result<Vec<RunLine>, CliError> {
         let mut lines = Vec::new();
         for suite in &self.changed.suites {
-            let tests = suite.scenarios.iter().filter(|one| one.part == self.part);
-            let names: Vec<String> = tests.map(|one| one.name.clone()).collect();
+            let tests = suite.scenarios.iter().filter(|test| test.part == self.part);
+            let names: Vec<String> = tests.map(|test| test.name.clone()).collect();
             if names.is_empty() {
                 continue;
             }
-            let request = Request {
-                names,
-                seeds: Seeds::UntilFailure(SEEDS),
-                jobs: default_jobs(),
-                traces: Traces::Never,
-            };
+            let request = request(names, Seeds::UntilFailure(SEEDS));
             let (_folder, program) = with_folder(&self.changed.program(&suite.binary, number))?;
             program.run_while(&request, Some(RUN_TIMEOUT), |line| {
-                let came = line.is_some();
+                let has_result = line.is_some();
                 lines.extend(line);
-                came && !is_enough(&lines)
+                has_result && !is_enough(&lines)
             })?;
         }
         Ok(lines)
@@ -302,8 +299,7 @@ impl QuestionMaker {
     pub(crate) fn reports(&self, run: &Run, number: usize) -> Result<Vec<Option<String>>, CliError> {
         let seeds = if run.test.seeded { CHECKED_SEEDS } else { 1 };
         let names = vec![run.test.name.clone()];
-        let request =
-            Request { names, seeds: Seeds::UpTo(seeds), jobs: default_jobs(), traces: Traces::Never };
+        let request = request(names, Seeds::UpTo(seeds));
         let (_folder, program) = with_folder(&self.changed.program(&run.binary, number))?;
         let mut reports = Vec::new();
         program.run_within(&request, Some(RUN_TIMEOUT), |line| {
@@ -316,7 +312,7 @@ impl QuestionMaker {
     /// Whether the test reports this with the change, whatever the seed. Questions do not show the seed.
     pub(crate) fn always_reports(&self, run: &Run, number: usize, report: &str) -> Result<bool, CliError> {
         let report = Some(without_details(report));
-        Ok(self.reports(run, number)?.iter().all(|one| *one == report))
+        Ok(self.reports(run, number)?.iter().all(|actual| *actual == report))
     }
 
     /// Returns these changes in random order, without those on lines that were already asked about. Changes to this part, and to
@@ -346,12 +342,11 @@ impl QuestionMaker {
 
     /// Whether the code passes all of the part's quick tests with this change applied.
     pub(crate) fn is_accepted(&mut self, binary: &Binary, number: usize) -> Result<bool, CliError> {
-        if let Some(known) = self.accepted.get(&number) {
-            return Ok(*known);
+        if let Some(is_accepted) = self.accepted.get(&number) {
+            return Ok(*is_accepted);
         }
         let names = self.tests().into_iter().map(|(_, test)| test.name).collect();
-        let seeds = Seeds::RangeUntilFailure(0, SEEDS);
-        let request = Request { names, seeds, jobs: default_jobs(), traces: Traces::Never };
+        let request = request(names, Seeds::RangeUntilFailure(0, SEEDS));
         let mut passed = true;
         let (_folder, program) = with_folder(&self.changed.program(binary, number))?;
         program.run_while(&request, Some(RUN_TIMEOUT), |line| {
@@ -361,4 +356,8 @@ impl QuestionMaker {
         self.accepted.insert(number, passed);
         Ok(passed)
     }
+}
+
+fn request(names: Vec<String>, seeds: Seeds) -> Request {
+    Request { names, seeds, jobs: default_jobs(), traces: Traces::Never }
 }

@@ -47,17 +47,17 @@ pub(crate) struct ChangeEffect {
 }
 
 impl ReplayedRun {
-    /// Returns the consequence of each change. With `rules`, failures of test-specific expectations are omitted.
-    pub(crate) fn consequences(&self, rules: bool) -> BTreeMap<usize, &str> {
-        let told = self.effects.iter().filter_map(|(number, changed)| {
-            let told = if rules { &changed.rule } else { &changed.consequence };
-            Some((*number, told.as_deref()?))
+    /// Returns the consequence of each change. With `only_rules`, failures of test-specific expectations are omitted.
+    pub(crate) fn consequences(&self, only_rules: bool) -> BTreeMap<usize, &str> {
+        let reports = self.effects.iter().filter_map(|(number, effect)| {
+            let report = if only_rules { &effect.rule } else { &effect.consequence };
+            Some((*number, report.as_deref()?))
         });
-        told.collect()
+        reports.collect()
     }
 
     pub(crate) fn passes(&self, change: usize) -> bool {
-        self.effects.get(&change).and_then(|changed| changed.consequence.as_deref()).is_some_and(is_pass)
+        self.effects.get(&change).and_then(|effect| effect.consequence.as_deref()).is_some_and(is_pass)
     }
 
     /// Returns the test, its seed and the position in the trace.
@@ -79,18 +79,18 @@ pub(crate) fn without_details(report: &str) -> String {
     if report.contains(" is broken: ") {
         return report.to_owned();
     }
-    report.replace(|letter: char| letter.is_ascii_digit(), "")
+    report.replace(|character: char| character.is_ascii_digit(), "")
 }
 
 /// Describes the result of a run in one sentence. Returns `None` if the result says little about the code.
-pub(crate) fn consequence(line: &RunLine, rules: bool) -> Option<String> {
+pub(crate) fn consequence(line: &RunLine, only_rules: bool) -> Option<String> {
     if line.verdict == RunVerdict::Pass {
         return Some(PASS.to_owned());
     }
     let cause = line.cause.as_ref()?;
     match (cause.kind, cause.rule.as_deref().and_then(tracecheck::rule)) {
         (CauseKind::Rule, Some(rule)) => Some(format!("{} is broken: {}", rule.id, rule.sentence)),
-        (CauseKind::Expectation, _) if !rules => Some(cause.sentence.clone()),
+        (CauseKind::Expectation, _) if !only_rules => Some(cause.sentence.clone()),
         (CauseKind::Panic, _) => Some("The code panics.".to_owned()),
         _ => None,
     }

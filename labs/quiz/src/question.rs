@@ -61,7 +61,7 @@ impl Question {
     pub fn to_page_json(&self) -> Option<serde_json::Value> {
         let Moment { script, t_ns } = self.moment.as_ref()?;
         let choices: Vec<_> =
-            self.choices.iter().map(|one| json!({ "text": one.text, "why": one.why })).collect();
+            self.choices.iter().map(|choice| json!({ "text": choice.text, "why": choice.why })).collect();
         Some(json!({
             "head": script.head, "steps": script.steps, "t_ns": t_ns, "text": self.text, "choices": choices,
             "right": self.right, "lines": self.lines, "source": self.source,
@@ -86,31 +86,32 @@ pub fn change_location(change: &GeneratedMutant) -> String {
 /// Returns the positions of the changes that delete a statement which its line alone identifies: it is the first thing
 /// on that line, and no other statement starts there.
 pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
-    let is_deletion = |one: &GeneratedMutant| {
-        let (text, at) = (sources.text(&one.path), &one.mutant.at);
-        let indent = text[..at.start].rsplit('\n').next().unwrap_or_default();
-        let first_line = text[at.start..].lines().next().unwrap_or_default();
+    let is_deletion = |change: &GeneratedMutant| {
+        let text = sources.text(&change.path);
+        let range = &change.mutant.at;
+        let indent = text[..range.start].rsplit('\n').next().unwrap_or_default();
+        let first_line = text[range.start..].lines().next().unwrap_or_default();
         let is_alone = !first_line.trim_end().trim_end_matches(';').contains(';');
-        one.mutant.kind == Kind::Removed
+        change.mutant.kind == Kind::Removed
             && indent.trim().is_empty()
             && is_alone
             && !first_line.trim().starts_with("else")
     };
-    (0..changes.len()).filter(|place| is_deletion(&changes[*place])).collect()
+    (0..changes.len()).filter(|index| is_deletion(&changes[*index])).collect()
 }
 
-/// Selects wrong lines for a question with this many choices: the first `candidates` that leave the `right` line at
+/// Selects wrong lines for a question with this many choices: the first `candidates` that leave the `correct` line at
 /// `position` in the source. Without this, the correct choice would too often be the last one.
 pub fn lines_around<'a>(
-    right: usize,
+    correct: usize,
     position: usize,
     choices: usize,
     candidates: &[usize],
     change: impl Fn(&usize) -> &'a GeneratedMutant,
 ) -> Option<Vec<usize>> {
-    let place = |number: &usize| (&change(number).path, change(number).mutant.line);
+    let location = |number: &usize| (&change(number).path, change(number).mutant.line);
     let (before, after): (Vec<usize>, Vec<usize>) =
-        candidates.iter().partition(|one| place(one) < place(&right));
+        candidates.iter().partition(|candidate| location(candidate) < location(&correct));
     Some([before.get(..position)?, after.get(..choices - 1 - position)?].concat())
 }
 
@@ -119,50 +120,56 @@ pub fn lines_around<'a>(
 ///
 /// Decision: the choices do not show the code. Otherwise readers could pick the right one from its wording.
 pub fn line_choices<'a>(
-    right: &'a GeneratedMutant,
-    wrong: impl Iterator<Item = &'a GeneratedMutant>,
+    correct: &'a GeneratedMutant,
+    distractors: impl Iterator<Item = &'a GeneratedMutant>,
     otherwise: &str,
 ) -> (Vec<Choice>, usize) {
-    let why = format!("is wrong: deleting that statement {otherwise}.");
-    let mut all: Vec<_> = wrong.map(|change| (change, why.clone())).chain([(right, String::new())]).collect();
+    let explanation = format!("is wrong: deleting that statement {otherwise}.");
+    let mut choices: Vec<_> =
+        distractors.map(|change| (change, explanation.clone())).chain([(correct, String::new())]).collect();
     // The position of a choice must reveal nothing.
-    all.sort_by_key(|(change, _)| (&change.path, change.mutant.line));
-    let place = all.iter().position(|(_, why)| why.is_empty()).unwrap_or_default();
-    (all.into_iter().map(|(change, why)| Choice { text: change_location(change), why }).collect(), place)
+    choices.sort_by_key(|(change, _)| (&change.path, change.mutant.line));
+    let index = choices.iter().position(|(_, explanation)| explanation.is_empty()).unwrap_or_default();
+    (
+        choices
+            .into_iter()
+            .map(|(change, explanation)| Choice { text: change_location(change), why: explanation })
+            .collect(),
+        index,
+    )
 }
 
 /// Describes a change to the code, as a phrase that can follow a colon.
 pub fn describe_change(change: &GeneratedMutant, sources: &Sources) -> String {
-    let what = change.mutant.sentence(sources.text(&change.path));
-    format!("{what}, in {} ({})", change_location(change), change.function)
+    let description = change.mutant.sentence(sources.text(&change.path));
+    format!("{description}, in {} ({})", change_location(change), change.function)
 }
 
 /// Returns the diff of a change, with its location as the heading.
 pub fn format_diff(change: &GeneratedMutant, sources: &Sources) -> String {
-    format!(
-        "  {}\n\n{}",
-        change_location(change),
-        diff_with_context(sources.text(&change.path), &change.mutant)
-    )
+    let diff = diff_with_context(sources.text(&change.path), &change.mutant);
+    format!("  {}\n\n{diff}", change_location(change))
 }
 
 /// Returns the diff of a change with a few lines of context. Removed lines start with `-`, and added lines with `+`.
 pub fn diff_with_context(text: &str, change: &Mutant) -> String {
     let new = change.apply(text);
-    let (old, new): (Vec<&str>, Vec<&str>) = (text.lines().collect(), new.lines().collect());
-    let same = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
-        pairs.take_while(|(one, other)| one == other).count()
+    let old: Vec<&str> = text.lines().collect();
+    let new: Vec<&str> = new.lines().collect();
+    let common_length = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
+        pairs.take_while(|(left, other)| left == other).count()
     };
-    let begin = same(&mut old.iter().zip(&new));
-    let rest = same(&mut old[begin..].iter().rev().zip(new[begin..].iter().rev()));
-    let (old_end, new_end) = (old.len() - rest, new.len() - rest);
+    let start = common_length(&mut old.iter().zip(&new));
+    let rest = common_length(&mut old[start..].iter().rev().zip(new[start..].iter().rev()));
+    let old_end = old.len() - rest;
+    let new_end = new.len() - rest;
     let mut out = String::new();
-    let mut push = |sign: char, lines: &[&str]| {
-        lines.iter().for_each(|line| out.push_str(&format!("{}\n", format!("  {sign} {line}").trim_end())));
+    let mut push = |marker: char, lines: &[&str]| {
+        lines.iter().for_each(|line| out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end())));
     };
-    push(' ', &old[begin.saturating_sub(CONTEXT_LINES)..begin]);
-    push('-', &old[begin..old_end]);
-    push('+', &new[begin..new_end]);
+    push(' ', &old[start.saturating_sub(CONTEXT_LINES)..start]);
+    push('-', &old[start..old_end]);
+    push('+', &new[start..new_end]);
     push(' ', &old[old_end..(old_end + CONTEXT_LINES).min(old.len())]);
     out
 }

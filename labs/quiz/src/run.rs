@@ -37,8 +37,8 @@ impl Trace {
         let traces = Traces::File(file.clone());
         let request = Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
         let mut line = None;
-        program.run_while(&request, Some(RUN_TIMEOUT), |came| {
-            line = came;
+        program.run_while(&request, Some(RUN_TIMEOUT), |result| {
+            line = result;
             line.is_some()
         })?;
         Ok(line.map(|line| Trace { text: std::fs::read_to_string(file).unwrap_or_default(), line }))
@@ -83,12 +83,14 @@ impl Trace {
 
     /// Returns the position of the first record at which the other run differs, and that run's records from there on.
     pub fn diverges_from(&self, other: &Trace) -> Option<(usize, Vec<Record>)> {
-        let differs = self.lines().zip(other.lines()).position(|(one, other)| one != other);
-        let (lines, others) = (self.lines().count(), other.lines().count());
+        let first_difference =
+            self.lines().zip(other.lines()).position(|(own_line, other)| own_line != other);
+        let lines = self.lines().count();
+        let others = other.lines().count();
         // One run may be a prefix of the other.
-        let place = differs.or_else(|| (lines != others).then_some(lines.min(others)))?;
-        let records = other.lines().skip(place).take(MAX_STEP_RECORDS).map_while(parse_record);
-        Some((place, records.collect()))
+        let index = first_difference.or_else(|| (lines != others).then_some(lines.min(others)))?;
+        let records = other.lines().skip(index).take(MAX_STEP_RECORDS).map_while(parse_record);
+        Some((index, records.collect()))
     }
 }
 
@@ -127,7 +129,7 @@ impl Step {
 
     /// Returns the remaining records of this step. `records` must start in the step or after it.
     pub fn rest(self, records: &[Record]) -> impl Iterator<Item = &Record> {
-        let now = records.iter().take_while(move |record| record.t_ns == self.t_ns);
-        now.filter(move |record| record.at.node == self.node)
+        let simultaneous = records.iter().take_while(move |record| record.t_ns == self.t_ns);
+        simultaneous.filter(move |record| record.at.node == self.node)
     }
 }

@@ -28,7 +28,8 @@ struct ScriptQuestion {
     /// The number of the change, counting from 1.
     number: usize,
     /// A run in which the change has an effect.
-    shown_in: Script,
+    #[serde(rename = "shown_in")]
+    example: Script,
 }
 
 /// Asks for a script, checks the student's script, or prints a short solution.
@@ -44,84 +45,87 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
             "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
         )));
     }
-    let note = sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
+    let question_file =
+        sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
     let mut maker = QuestionMaker::new(changed, part, arguments.seed())?;
     maker.with_scripts = true;
     if script.is_none() && !arguments.reveal {
-        return ask(&mut maker, part, &note);
+        return ask(&mut maker, part, &question_file);
     }
-    let again = format!("start with `cargo labs quiz {part} --script`");
-    let asked: ScriptQuestion = std::fs::read(note)
+    let advice = format!("start with `cargo labs quiz {part} --script`");
+    let question: ScriptQuestion = std::fs::read(question_file)
         .ok()
         .and_then(|text| serde_json::from_slice(&text).ok())
-        .ok_or_else(|| CliError::usage(format!("there is no current script question; {again}")))?;
-    if asked.code != maker.code().fingerprint {
+        .ok_or_else(|| CliError::usage(format!("there is no current script question; {advice}")))?;
+    if question.code != maker.code().fingerprint {
         return Err(CliError::usage(format!(
-            "your code has changed since the script question was asked; \
-            {again}"
+            "your code has changed since the script question was asked; {advice}"
         )));
     }
     match script {
-        None => reveal(&maker, &asked),
-        Some(script) => judge(&maker, asked.number, script),
+        None => reveal(&maker, &question),
+        Some(script) => judge(&maker, question.number, script),
     }
 }
 
-fn ask(maker: &mut QuestionMaker, part: &str, note: &Path) -> Result<ExitCode, CliError> {
-    let Some((number, moment)) = maker.find_in_runs(|this, played, _| Ok(this.visible_change_in(played)))?
+fn ask(maker: &mut QuestionMaker, part: &str, question_file: &Path) -> Result<ExitCode, CliError> {
+    let Some((number, moment)) =
+        maker.find_in_runs(|maker, replayed, _| Ok(maker.visible_change_in(replayed)))?
     else {
         return Err(CliError::failed(format!(
             "no small change to this code has a visible effect in a script for {part}"
         )));
     };
     let code = maker.code();
-    let asked = ScriptQuestion { code: code.fingerprint.clone(), number, shown_in: moment.script };
-    std::fs::write(note, serde_json::to_vec(&asked).unwrap_or_default())
-        .with_context(|| format!("cannot write {}", note.display()))?;
+    let question = ScriptQuestion { code: code.fingerprint.clone(), number, example: moment.script };
+    std::fs::write(question_file, serde_json::to_vec(&question).unwrap_or_default())
+        .with_context(|| format!("cannot write {}", question_file.display()))?;
     println!(
         "What if your code had this change?\n\n{}\nWrite a script in which this change makes a server behave \
          differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script language is described in \
          raft/tests/labs/script/mod.rs. To check your script: cargo labs quiz {part} --script FILE",
         format_diff(maker.change(number), &code.sources),
-        asked.shown_in.head.replace('\n', "\n  ")
+        question.example.head.replace('\n', "\n  ")
     );
     Ok(ExitCode::SUCCESS)
 }
 
 /// Removes all unnecessary steps from the script, and prints the shortest version that still shows the difference.
-fn reveal(maker: &QuestionMaker, asked: &ScriptQuestion) -> Result<ExitCode, CliError> {
+fn reveal(maker: &QuestionMaker, question: &ScriptQuestion) -> Result<ExitCode, CliError> {
     let file = maker.folder().join("short.script");
-    let with = |steps: &[String]| Script { head: asked.shown_in.head.clone(), steps: steps.to_vec() }.text();
+    let script_with =
+        |steps: &[String]| Script { head: question.example.head.clone(), steps: steps.to_vec() }.text();
     let binary = &maker.code().suites[0].binary;
-    let shows = |steps: &[String]| {
-        std::fs::write(&file, with(steps)).ok()?;
-        let own = maker.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
-        Fork::between(&own, &maker.play_script(binary, asked.number, &file).ok()?)
+    let divergence = |steps: &[String]| {
+        std::fs::write(&file, script_with(steps)).ok()?;
+        let original = maker.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
+        Fork::between(&original, &maker.play_script(binary, question.number, &file).ok()?)
     };
-    let short = ddmin(&asked.shown_in.steps, |steps| shows(steps).is_some());
-    print!("{}", with(&short));
+    let short = ddmin(&question.example.steps, |steps| divergence(steps).is_some());
+    print!("{}", script_with(&short));
     Ok(ExitCode::SUCCESS)
 }
 
 fn judge(maker: &QuestionMaker, number: usize, script: &Path) -> Result<ExitCode, CliError> {
     let script = std::path::absolute(script)
         .and_then(|script| std::fs::File::open(&script).map(|_| script))
-        .map_err(|why| CliError::usage(format!("cannot open the script {}: {why}", script.display())))?;
+        .map_err(|error| CliError::usage(format!("cannot open the script {}: {error}", script.display())))?;
     let binary = &maker.code().suites[0].binary;
-    let (own, other) = (maker.play_script(binary, 0, &script)?, maker.play_script(binary, number, &script)?);
-    if let Some(told) = describe_divergence(&own, &other) {
-        println!("Correct: the two versions behave differently.\n\n{told}");
+    let original = maker.play_script(binary, 0, &script)?;
+    let other = maker.play_script(binary, number, &script)?;
+    if let Some(description) = describe_divergence(&original, &other) {
+        println!("Correct: the two versions behave differently.\n\n{description}");
         return Ok(ExitCode::SUCCESS);
     }
     let change = maker.change(number);
-    let marks = blocks_covered_by(binary, |probe| probe.play(&script, None).map(drop))?;
-    let why = if marks.contains(&change.block) {
+    let covered = blocks_covered_by(binary, |probe| probe.play(&script, None).map(drop))?;
+    let template = if covered.contains(&change.block) {
         "The script reaches {}, but the change makes no difference there."
     } else {
         "The script never reaches {}."
     };
-    println!("Both versions behave the same. {}", why.replace("{}", &change_location(change)));
-    if let Some(cause) = own.line.cause {
+    println!("Both versions behave the same. {}", template.replace("{}", &change_location(change)));
+    if let Some(cause) = original.line.cause {
         println!(
             "The script stops early: {} To see the run: cargo labs play {}",
             cause.sentence,
@@ -132,11 +136,11 @@ fn judge(maker: &QuestionMaker, number: usize, script: &Path) -> Result<ExitCode
 }
 
 /// Describes where these runs diverge and what happens then. Returns `None` if they are the same.
-fn describe_divergence(own: &Trace, other: &Trace) -> Option<String> {
-    let (at, rest) = own.diverges_from(other)?;
-    let records = own.records();
-    let (before, own_rest) = records.split_at(at.min(records.len()));
-    let fork = Fork::at(&records, at, &rest);
+fn describe_divergence(original: &Trace, other: &Trace) -> Option<String> {
+    let (index, rest) = original.diverges_from(other)?;
+    let records = original.records();
+    let (before, original_rest) = records.split_at(index.min(records.len()));
+    let fork = Fork::at(&records, index, &rest);
     let next = |rest: &[Record]| {
         let step: Vec<&Record> = match fork {
             Some(fork) => fork.step.rest(rest).collect(),
@@ -149,21 +153,21 @@ fn describe_divergence(own: &Trace, other: &Trace) -> Option<String> {
     Some(format!(
         "{}\nThen your code does this:\n\n{}\nWith the change, it does this instead:\n\n{}",
         table(before.iter(), true),
-        next(own_rest),
+        next(original_rest),
         next(&rest)
     ))
 }
 
 impl QuestionMaker {
     /// Selects a change that affects this run, and returns it with the run up to that point as a script.
-    fn visible_change_in(&mut self, played: &ReplayedRun) -> Option<(usize, Moment)> {
-        let (script, _) = played.run.script.as_ref()?;
-        let mut parted = Vec::new();
-        for (fork, outcomes) in self.unused_forks(played) {
+    fn visible_change_in(&mut self, replayed: &ReplayedRun) -> Option<(usize, Moment)> {
+        let (script, _) = replayed.run.script.as_ref()?;
+        let mut divergences = Vec::new();
+        for (fork, outcomes) in self.unused_forks(replayed) {
             let changes = outcomes.values().flatten().filter(|number| self.belongs_to_part(**number));
-            parted.extend(changes.map(|number| (*number, fork.step.t_ns)));
+            divergences.extend(changes.map(|number| (*number, fork.step.t_ns)));
         }
-        let (number, t_ns) = self.rng.choice(&parted).copied()?;
+        let (number, t_ns) = self.rng.choice(&divergences).copied()?;
         Some((number, Moment::at(script, t_ns)))
     }
 

@@ -19,18 +19,18 @@ impl QuestionMaker {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_if(&mut self) -> Result<Option<Question>, CliError> {
-        self.find_in_runs(|this, played, number| this.consequence_question(played, number < RULE_RUNS))
+        self.find_in_runs(|maker, replayed, number| maker.consequence_question(replayed, number < RULE_RUNS))
     }
 
-    /// Creates a question about this run if different changes cause different failures. With `rules`, considers only
+    /// Creates a question about this run if different changes cause different failures. With `only_rules`, considers only
     /// rule violations, not test-specific expectations.
     fn consequence_question(
         &mut self,
-        played: &ReplayedRun,
-        rules: bool,
+        replayed: &ReplayedRun,
+        only_rules: bool,
     ) -> Result<Option<Question>, CliError> {
-        let run = &played.run;
-        let consequences = played.consequences(rules);
+        let run = &replayed.run;
+        let consequences = replayed.consequences(only_rules);
         // Reports that differ only in their numbers would be the same choice.
         let examples: BTreeMap<String, usize> =
             consequences.iter().map(|(number, report)| (without_details(report), *number)).collect();
@@ -38,32 +38,29 @@ impl QuestionMaker {
             return Ok(None);
         }
         // Most changes do not affect a given test, so "nothing" must not be the answer more often than the others.
-        let wanted = self.rng.choice(examples.keys()).cloned().unwrap_or_default();
-        let matching = consequences.iter().filter(|(_, report)| without_details(report) == wanted);
-        let mut chosen = None;
+        let target = self.rng.choice(examples.keys()).cloned().unwrap_or_default();
+        let matching = consequences.iter().filter(|(_, report)| without_details(report) == target);
+        let mut selected = None;
         for number in self.unused_changes(matching.map(|(number, _)| *number)) {
             if self.always_reports(run, number, consequences[&number])? {
-                chosen = Some(number);
+                selected = Some(number);
                 break;
             }
         }
-        let Some(number) = chosen else { return Ok(None) };
-        let mut all: Vec<usize> =
-            examples.iter().filter(|(report, _)| **report != wanted).map(|(_, one)| *one).collect();
-        self.rng.shuffle(&mut all);
-        all.truncate(MAX_CHOICES - 1);
-        let right = self.rng.usize(..=all.len());
-        all.insert(right, number);
-        let choice = |one: &usize| {
-            let other = describe_change(self.change(*one), &self.changed.sources);
-            let why = if *one == number {
-                String::new()
-            } else {
-                format!("is the result of a different change: {other}.")
-            };
-            Choice { text: consequences[one].to_owned(), why }
+        let Some(number) = selected else { return Ok(None) };
+        let mut options: Vec<usize> =
+            examples.iter().filter(|(report, _)| **report != target).map(|(_, option)| *option).collect();
+        self.rng.shuffle(&mut options);
+        options.truncate(MAX_CHOICES - 1);
+        let right = self.rng.usize(..=options.len());
+        options.insert(right, number);
+        let choice = |option: &usize| {
+            let other = describe_change(self.change(*option), &self.changed.sources);
+            let explanation =
+                (*option != number).then(|| format!("is the result of a different change: {other}."));
+            Choice { text: consequences[option].to_owned(), why: explanation.unwrap_or_default() }
         };
-        let choices = all.iter().map(choice).collect();
+        let choices = options.iter().map(choice).collect();
         let change = self.change(number).clone();
         self.used_functions.push(change.function.clone());
         self.used_changes.insert(number);
@@ -77,11 +74,11 @@ impl QuestionMaker {
             ),
             choices,
             right,
-            after: String::new(),
+
             is_about_own_code: true,
             lines: vec![change_location(&change)],
             source: run.test.source.clone(),
-            moment: None,
+            ..Question::default()
         }))
     }
 }

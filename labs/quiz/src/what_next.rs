@@ -38,29 +38,35 @@ impl Answer {
 }
 
 impl QuestionMaker {
-    /// Asks what happens next. With `own`, prefers behaviour that differs between correct programs.
+    /// Asks what happens next. With `is_about_own_code`, prefers behaviour that differs between correct programs.
     ///
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
-    pub fn what_next(&mut self, own: bool) -> Result<Option<Question>, CliError> {
-        self.find_in_runs(|this, played, number| {
-            this.next_step_question(played, own && number < MAX_OWN_CODE_RUNS)
+    pub fn what_next(&mut self, is_about_own_code: bool) -> Result<Option<Question>, CliError> {
+        self.find_in_runs(|maker, replayed, number| {
+            maker.next_step_question(replayed, is_about_own_code && number < MAX_OWN_CODE_RUNS)
         })
     }
 
-    fn next_step_question(&mut self, played: &ReplayedRun, own: bool) -> Result<Option<Question>, CliError> {
-        for (fork, outcomes) in self.unused_forks(played) {
+    fn next_step_question(
+        &mut self,
+        replayed: &ReplayedRun,
+        is_about_own_code: bool,
+    ) -> Result<Option<Question>, CliError> {
+        for (fork, outcomes) in self.unused_forks(replayed) {
             if outcomes.len() < 2 {
                 continue;
             }
-            let wrong = self.wrong_answers(played, outcomes, own)?;
-            if own && wrong.iter().all(|answer| answer.accepted.is_none()) {
+            let distractors = self.wrong_answers(replayed, outcomes, is_about_own_code)?;
+            if is_about_own_code && distractors.iter().all(|answer| answer.accepted.is_none()) {
                 continue;
             }
-            let Some((question, numbers)) = self.build_question(played, *fork, wrong) else { continue };
+            let Some((question, numbers)) = self.build_question(replayed, *fork, distractors) else {
+                continue;
+            };
             let form = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
-            if !self.used_topics.contains(&form) && self.is_repeatable(played, &numbers)? {
-                self.remember(played, *fork, outcomes);
+            if !self.used_topics.contains(&form) && self.is_repeatable(replayed, &numbers)? {
+                self.remember(replayed, *fork, outcomes);
                 self.used_topics.insert(form);
                 return Ok(Some(question));
             }
@@ -68,57 +74,60 @@ impl QuestionMaker {
         Ok(None)
     }
 
-    /// Returns the wrong answers, best first. With `own`, answers produced by programs that pass all tests come first.
+    /// Returns the wrong answers, best first. With `is_about_own_code`, answers produced by programs that pass all tests come first.
     fn wrong_answers(
         &mut self,
-        played: &ReplayedRun,
+        replayed: &ReplayedRun,
         outcomes: &Outcomes,
-        own: bool,
+        is_about_own_code: bool,
     ) -> Result<Vec<Answer>, CliError> {
-        let mut wrong = Vec::new();
+        let mut distractors = Vec::new();
         for (outcome, changes) in outcomes {
             let mut accepted = None;
-            let likely = changes.iter().filter(|number| played.passes(**number));
-            for number in likely.take(if own { MAX_CHECKED } else { 0 }) {
-                if self.is_accepted(&played.run.binary, *number)? {
+            let likely = changes.iter().filter(|number| replayed.passes(**number));
+            for number in likely.take(if is_about_own_code { MAX_CHECKED } else { 0 }) {
+                if self.is_accepted(&replayed.run.binary, *number)? {
                     accepted = Some(*number);
                     break;
                 }
             }
-            wrong.push(Answer { outcome: outcome.clone(), changes: changes.clone(), accepted });
+            distractors.push(Answer { outcome: outcome.clone(), changes: changes.clone(), accepted });
         }
-        self.rng.shuffle(&mut wrong);
-        wrong.sort_by_key(|answer| answer.accepted.is_none());
-        Ok(wrong)
+        self.rng.shuffle(&mut distractors);
+        distractors.sort_by_key(|answer| answer.accepted.is_none());
+        Ok(distractors)
     }
 
     /// Creates the question, and returns it with the changes that lead to its wrong answers.
     fn build_question(
         &mut self,
-        played: &ReplayedRun,
+        replayed: &ReplayedRun,
         fork: Fork,
-        wrong: Vec<Answer>,
+        distractors: Vec<Answer>,
     ) -> Option<(Question, Vec<usize>)> {
-        let ReplayedRun { run, records, .. } = played;
-        let own =
+        let ReplayedRun { run, records, .. } = replayed;
+        let actual =
             Answer { outcome: fork.outcome(&records[fork.position..]), changes: Vec::new(), accepted: None };
-        let mut all = vec![own];
-        for answer in wrong {
-            all.push(answer);
+        let mut answers = vec![actual];
+        for answer in distractors {
+            answers.push(answer);
             // If two answers read the same, both would be correct.
-            if all.len() > MAX_WRONG_ANSWERS + 1 || !are_distinct(&texts(&all)) {
-                all.pop();
+            if answers.len() > MAX_WRONG_ANSWERS + 1 || !are_distinct(&texts(&answers)) {
+                answers.pop();
             }
         }
-        if all.len() < 3 {
+        if answers.len() < 3 {
             return None;
         }
-        self.rng.shuffle(&mut all);
-        let choices =
-            texts(&all).into_iter().zip(&all).map(|(text, answer)| self.choice(text, answer)).collect();
-        let numbers: Vec<usize> = all.iter().filter_map(Answer::change).collect();
+        self.rng.shuffle(&mut answers);
+        let choices = texts(&answers)
+            .into_iter()
+            .zip(&answers)
+            .map(|(text, answer)| self.choice(text, answer))
+            .collect();
+        let numbers: Vec<usize> = answers.iter().filter_map(Answer::change).collect();
         let mut changes: Vec<_> =
-            all.iter().flat_map(|answer| &answer.changes).map(|one| self.change(*one)).collect();
+            answers.iter().flat_map(|answer| &answer.changes).map(|number| self.change(*number)).collect();
         changes.sort_by_key(|change| (&change.path, change.mutant.line));
         let mut lines: Vec<String> = changes.into_iter().map(change_location).collect();
         lines.dedup();
@@ -133,9 +142,9 @@ impl QuestionMaker {
                 fork.step.node
             ),
             choices,
-            right: all.iter().position(|answer| answer.changes.is_empty()).unwrap_or_default(),
+            right: answers.iter().position(|answer| answer.changes.is_empty()).unwrap_or_default(),
             after: table(fork.step.rest(rest), false),
-            is_about_own_code: all.iter().any(|answer| answer.accepted.is_some()),
+            is_about_own_code: answers.iter().any(|answer| answer.accepted.is_some()),
             lines,
             source: run.test.source.clone(),
             moment: run.script.as_ref().map(|(script, _)| Moment::at(script, fork.step.t_ns)),
@@ -144,12 +153,12 @@ impl QuestionMaker {
     }
 
     fn choice(&self, text: String, answer: &Answer) -> Choice {
-        let why = answer.change().map(|number| {
+        let explanation = answer.change().map(|number| {
             let change = describe_change(self.change(number), &self.changed.sources);
             let tests = if answer.accepted.is_some() { " All tests pass with this change, too." } else { "" };
             format!("is what your code would do with this change: {change}.{tests}")
         });
-        Choice { text, why: why.unwrap_or_default() }
+        Choice { text, why: explanation.unwrap_or_default() }
     }
 }
 
@@ -175,48 +184,50 @@ fn is_trigger(event: &Event) -> bool {
 /// Returns the choices without their numbers, to detect a similar question about other servers or entries.
 pub fn normalize_choices<'a>(choices: impl Iterator<Item = &'a str>) -> String {
     let mut choices: Vec<String> =
-        choices.map(|text| text.chars().filter(|letter| !letter.is_ascii_digit()).collect()).collect();
+        choices.map(|text| text.chars().filter(|character| !character.is_ascii_digit()).collect()).collect();
     choices.sort();
     choices.join("\n")
 }
 
 /// Returns the texts of the answers.
-fn texts(all: &[Answer]) -> Vec<String> {
-    choices(&all.iter().map(|answer| answer.outcome.clone()).collect::<Vec<_>>())
+fn texts(answers: &[Answer]) -> Vec<String> {
+    choices(&answers.iter().map(|answer| answer.outcome.clone()).collect::<Vec<_>>())
 }
 
 /// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
-    let is_alike = |one: &String, other: &String| {
-        let begin = |text: &String| text.trim_end_matches("; …").to_owned();
-        let is_open = one.ends_with('…') || other.ends_with('…');
-        let (begins, other_begins) = (begin(one), begin(other));
-        one == other || is_open && (begins.starts_with(&other_begins) || other_begins.starts_with(&begins))
+    let is_alike = |left: &String, other: &String| {
+        let prefix = |text: &String| text.trim_end_matches("; …").to_owned();
+        let is_open = left.ends_with('…') || other.ends_with('…');
+        let left_prefix = prefix(left);
+        let other_prefix = prefix(other);
+        left == other
+            || is_open && (left_prefix.starts_with(&other_prefix) || other_prefix.starts_with(&left_prefix))
     };
     let mut pairs = texts
         .iter()
         .enumerate()
-        .flat_map(|(number, one)| texts[number + 1..].iter().map(move |two| (one, two)));
-    !pairs.any(|(one, other)| is_alike(one, other))
+        .flat_map(|(number, left)| texts[number + 1..].iter().map(move |right| (left, right)));
+    !pairs.any(|(left, other)| is_alike(left, other))
 }
 
 /// Formats the first or last few of these records as a table with one column per node, up to a maximum number of nodes.
-pub(crate) fn table<'a>(records: impl Iterator<Item = &'a Record>, last: bool) -> String {
-    let mut told: Vec<&Record> = records.filter(|record| is_action(&record.event)).collect();
-    if last {
-        told.reverse();
+pub(crate) fn table<'a>(records: impl Iterator<Item = &'a Record>, from_end: bool) -> String {
+    let mut rows: Vec<&Record> = records.filter(|record| is_action(&record.event)).collect();
+    if from_end {
+        rows.reverse();
     }
     let mut nodes: Vec<Node> = Vec::new();
-    told.retain(|record| {
+    rows.retain(|record| {
         let node = record.at.node;
         if !nodes.contains(&node) && nodes.len() < MAX_COLUMNS {
             nodes.push(node);
         }
         nodes.contains(&node)
     });
-    told.truncate(MAX_ROWS);
-    if last {
-        told.reverse();
+    rows.truncate(MAX_ROWS);
+    if from_end {
+        rows.reverse();
     }
-    if told.is_empty() { "  (nothing)\n".to_owned() } else { columns(&told, &ColumnOptions::default()) }
+    if rows.is_empty() { "  (nothing)\n".to_owned() } else { columns(&rows, &ColumnOptions::default()) }
 }

@@ -11,48 +11,43 @@ use tracecheck::schema::{Event, Kind as MessageKind, Node, Record, Role, Server,
 
 fn vote(server: u8, seq: u64, t_ns: u64, term: u64) -> Record {
     let event = Event::VoteConfirm { server_id: Server(server), candidate_server_id: Server(3), term };
-    let at = Stamp { node: Node::Server(Server(server)), inc: 1, seq };
-    Record { at, cause: None, t_ns, event, state: None, clock: None }
+    let offset = Stamp { node: Node::Server(Server(server)), inc: 1, seq };
+    Record { at: offset, cause: None, t_ns, event, state: None, clock: None }
 }
 
 #[test]
 fn runs_diverge_in_a_step_of_one_server() {
-    let own = [vote(1, 1, 10, 1), vote(1, 2, 10, 2), vote(2, 1, 20, 3)];
+    let original = [vote(1, 1, 10, 1), vote(1, 2, 10, 2), vote(2, 1, 20, 3)];
     // The changed server does something else, or nothing further.
     let other = [vote(1, 2, 10, 7), vote(2, 1, 20, 3)];
-    let fork = Fork::at(&own, 1, &other).expect("the runs diverge in one step");
-    assert_eq!(fork.outcome(&own[1..]), ["votes for s3 t2"]);
+    let fork = Fork::at(&original, 1, &other).expect("the runs diverge in one step");
+    assert_eq!(fork.outcome(&original[1..]), ["votes for s3 t2"]);
     assert_eq!(fork.outcome(&other), ["votes for s3 t7"]);
-    let fork = Fork::at(&own, 1, &[vote(2, 1, 20, 3)]).expect("the runs diverge in one step");
+    let fork = Fork::at(&original, 1, &[vote(2, 1, 20, 3)]).expect("the runs diverge in one step");
     assert_eq!(fork.outcome(&[vote(2, 1, 20, 3)]), [""; 0]);
-    let first = Fork::at(&own, 0, &other).expect("the runs diverge in one step");
-    assert_eq!([first.end(&own), fork.end(&own)], [1, 1], "both records belong to the same step");
+    let first = Fork::at(&original, 0, &other).expect("the runs diverge in one step");
+    assert_eq!([first.end(&original), fork.end(&original)], [1, 1], "both records belong to the same step");
     // A difference in timing alone does not belong to any step.
-    assert_eq!(Fork::at(&own, 2, &[vote(2, 1, 25, 3)]), None);
+    assert_eq!(Fork::at(&original, 2, &[vote(2, 1, 25, 3)]), None);
 }
 
 #[test]
 fn a_question_shows_the_state_before_its_step_and_the_event_that_starts_it() {
     let in_term = |term, record: Record| {
-        let (role, voted_for, leader_id) = (Role::Follower, None, None);
+        let role = Role::Follower;
+        let voted_for = None;
+        let leader_id = None;
         let state = State { term, role, voted_for, leader_id, commit_index: 0, last_index: 0, last_term: 0 };
         Record { state: Some(state), ..record }
     };
-    let event = Event::Recv {
-        kind: MessageKind::VoteRequest,
-        from: Server(3),
-        term: 2,
-        armed: Vec::new(),
-        says: None,
-    };
+    let kind = MessageKind::VoteRequest;
+    let event = Event::Recv { kind, from: Server(3), term: 2, armed: Vec::new(), says: None };
     let request = in_term(2, Record { event, ..vote(1, 2, 20, 2) });
     let records = [in_term(1, vote(1, 1, 10, 1)), request, in_term(2, vote(1, 3, 20, 2))];
     let fork = Fork::at(&records, 2, &[vote(2, 1, 30, 2)]).expect("the runs diverge in one step");
     let shown = situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
-    assert!(
-        shown.starts_with("s1 is a follower in term 1 ") && shown.ends_with("Now: ← s3 VoteRequest t2."),
-        "{shown}"
-    );
+    assert!(shown.starts_with("s1 is a follower in term 1 "), "{shown}");
+    assert!(shown.ends_with("Now: ← s3 VoteRequest t2."), "{shown}");
     // Proposals and failed calls are not recorded, so nothing would explain why the server acts.
     assert_eq!(situation(fork, &records[..1], &records[2..]), None);
 }
@@ -60,12 +55,12 @@ fn a_question_shows_the_state_before_its_step_and_the_event_that_starts_it() {
 #[test]
 fn choices_show_only_differences_and_are_distinct() {
     let outcome = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-    let all = [
+    let outcomes = [
         outcome(&["joins", "votes"]),
         outcome(&["joins"]),
         outcome(&["joins", "refuses", "a", "b", "c", "d"]),
     ];
-    let texts = choices(&all);
+    let texts = choices(&outcomes);
     assert_eq!(texts, ["votes", "none of these", "refuses; a; b; c; …"]);
     assert!(are_distinct(&texts));
     assert!(!are_distinct(&["refuses; a; …".to_owned(), "refuses; a; b".to_owned()]));
@@ -81,14 +76,13 @@ fn similar_questions_about_other_servers_are_detected() {
 #[test]
 fn a_change_is_shown_as_a_diff() {
     let text = "fn f() {\n    a();\n    b();\n    c();\n}\n";
-    let at = text.find("b();").expect("the text contains it");
-    let mutant = Mutant { kind: Kind::Removed, body: 0, line: 3, at: at..at + 4, new: "d();".to_owned() };
+    let offset = text.find("b();").expect("the text contains it");
+    let mutant =
+        Mutant { kind: Kind::Removed, body: 0, line: 3, at: offset..offset + 4, new: "d();".to_owned() };
     let shown = quiz::question::diff_with_context(text, &mutant);
     assert_eq!(shown, "    fn f() {\n        a();\n  -     b();\n  +     d();\n        c();\n    }\n");
-    assert_eq!(
-        quiz::question::change_location(&generated("raft/src/core/election.rs", "lab2a", mutant)),
-        "election.rs:3"
-    );
+    let change = generated("raft/src/core/election.rs", "lab2a", mutant);
+    assert_eq!(quiz::question::change_location(&change), "election.rs:3");
 }
 
 fn generated(path: &str, lab: &str, mutant: Mutant) -> GeneratedMutant {
@@ -117,16 +111,20 @@ fn a_small_part_includes_changes_of_earlier_parts() {
         };
         (0..count * 10).map(|number| generated(&format!("{lab}.rs"), lab, change(number))).collect::<Vec<_>>()
     };
-    let all = [functions("lab2b", 30), functions("lab2c", 4), functions("lab3a", 9)].concat();
-    let of = |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|one| one.lab == lab).count();
-    let small = select_changes(all.clone(), "lab2c", usize::MAX);
-    assert_eq!((of(&small, "lab2c"), of(&small, "lab2b"), of(&small, "lab3a")), (40, 110, 0));
+    let changes = [functions("lab2b", 30), functions("lab2c", 4), functions("lab3a", 9)].concat();
+    let count_in =
+        |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|change| change.lab == lab).count();
+    let small = select_changes(changes.clone(), "lab2c", usize::MAX);
+    let expected = (40, 110, 0);
+    assert_eq!((count_in(&small, "lab2c"), count_in(&small, "lab2b"), count_in(&small, "lab3a")), expected);
     // A large part has enough changes of its own. A short quiz needs only some of its functions, each with all of its
     // changes.
-    assert_eq!(select_changes(all.clone(), "lab2b", usize::MAX).len(), 300);
-    let few = select_changes(all, "lab2b", 45);
-    assert_eq!(few.len(), 50);
+    assert_eq!(select_changes(changes.clone(), "lab2b", usize::MAX).len(), 300);
+    let limited = select_changes(changes, "lab2b", 45);
+    assert_eq!(limited.len(), 50);
     assert!(
-        few.chunks(10).all(|changes| changes.iter().all(|one| one.mutant.body == changes[0].mutant.body))
+        limited
+            .chunks(10)
+            .all(|changes| changes.iter().all(|change| change.mutant.body == changes[0].mutant.body))
     );
 }

@@ -76,16 +76,11 @@ fn add_messages(facts: &mut Facts, effects: &[&Value]) {
         let sends =
             named(effects, "Send").filter(|send| send.field("to").is_some_and(|to| to.name() == server));
         let requests: Vec<&Value> = sends.filter_map(|send| send.field("req")).collect();
-        add(
-            facts,
-            format!("requests sent to {server}"),
-            list(requests.iter().map(|one| one.name())),
-            server,
-            true,
-        );
+        let names = list(requests.iter().map(|request| request.name()));
+        add(facts, format!("requests sent to {server}"), names, server, true);
         let Some(last) = requests.last() else { continue };
-        let which = if requests.len() > 1 { "last " } else { "" };
-        add_message(facts, last, &format!("the {which}{} to {server}", last.name()), server, true);
+        let qualifier = if requests.len() > 1 { "last " } else { "" };
+        add_message(facts, last, &format!("the {qualifier}{} to {server}", last.name()), server, true);
     }
     if let Some(reply) = named(effects, "Reply").find_map(|reply| reply.field("rep")) {
         add_message(facts, reply, "the reply", "reply", false);
@@ -113,13 +108,8 @@ fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
     let restored = list(named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
     add(facts, "index of the snapshot delivered".to_owned(), restored, "applied", false);
     let answers = named(effects, "Answer").chain(named(effects, "Settled"));
-    add(
-        facts,
-        "result returned to the caller".to_owned(),
-        list(answers.filter_map(|one| one.field("result"))),
-        "answer",
-        false,
-    );
+    let results = list(answers.filter_map(|answer| answer.field("result")));
+    add(facts, "result returned to the caller".to_owned(), results, "answer", false);
     let writes = named(effects, "Write").filter_map(Value::first).map(Value::name);
     add(facts, "writes, in order".to_owned(), list(writes), "disk", true);
     let mut order: Vec<&str> = effects.iter().map(|effect| effect.name()).collect();

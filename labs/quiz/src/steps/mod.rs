@@ -163,7 +163,8 @@ impl StepQuiz {
         self.rng.shuffle(&mut pairs);
         let inputs: Vec<usize> = self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
         // Without random ranks, most questions would be about the functions that run most often.
-        let (mut rng, mut ranks) = (self.rng.fork(), BTreeMap::new());
+        let mut rng = self.rng.fork();
+        let mut ranks = BTreeMap::new();
         pairs.sort_by_cached_key(|(step, number)| {
             let Version { change, origin } = &self.versions[number - 1];
             let is_usual = !unusual.contains(&(*step, change.function.as_str()));
@@ -183,44 +184,48 @@ impl StepQuiz {
     fn draft(&mut self, kind: Kind, step: usize, version: usize, shape: usize) -> Option<Draft> {
         let facts = self.table.facts(step, 0)?.clone();
         let is_reference = self.versions[version - 1].origin == Origin::Reference;
-        let suits = |one: &Alternative| match kind {
-            Kind::OwnCode => is_reference || facts[&one.label].depends_on_design,
-            Kind::Raft => !facts[&one.label].depends_on_design,
+        let is_suitable = |alternative: &Alternative| match kind {
+            Kind::OwnCode => is_reference || facts[&alternative.label].depends_on_design,
+            Kind::Raft => !facts[&alternative.label].depends_on_design,
             Kind::Line | Kind::WhatIf => true,
         };
         let mut changed = self.alternatives(step, &facts, [version]);
-        changed.retain(suits);
+        changed.retain(is_suitable);
         let first = changed.first()?.clone();
         if kind == Kind::Line {
             return self.line_question(step, &facts, first, shape % LINE_CHOICES);
         }
         let is_usable =
-            |one: &usize| kind != Kind::WhatIf || self.versions[one - 1].origin == Origin::Deletion;
-        let others = (1..=self.versions.len()).filter(|one| self.table.differs(step, *one) && is_usable(one));
-        let mut all = self.alternatives(step, &facts, Vec::from_iter(others));
-        all.retain(suits);
+            |version: &usize| kind != Kind::WhatIf || self.versions[version - 1].origin == Origin::Deletion;
+        let others = (1..=self.versions.len())
+            .filter(|version| self.table.differs(step, *version) && is_usable(version));
+        let mut alternatives = self.alternatives(step, &facts, Vec::from_iter(others));
+        alternatives.retain(is_suitable);
         let pair = |firsts: &[Alternative], seconds: &[Alternative]| {
-            let are_independent = |one: &Alternative, other: &Alternative| {
-                facts[&one.label].group != facts[&other.label].group
-                    && without_numbers(&one.label) != without_numbers(&other.label)
+            let are_independent = |left: &Alternative, other: &Alternative| {
+                facts[&left.label].group != facts[&other.label].group
+                    && without_numbers(&left.label) != without_numbers(&other.label)
             };
-            firsts.iter().find_map(|one| {
-                Some([one.clone(), seconds.iter().find(|other| are_independent(one, other))?.clone()])
+            firsts.iter().find_map(|left| {
+                Some([left.clone(), seconds.iter().find(|other| are_independent(left, other))?.clone()])
             })
         };
         if kind != Kind::WhatIf {
-            let asked = pair(&changed, &changed).filter(|_| is_reference).or_else(|| pair(&changed, &all))?;
-            return Some(self.outcome_question(step, 0, &facts, asked, kind != Kind::Raft));
+            let pair_to_ask = pair(&changed, &changed)
+                .filter(|_| is_reference)
+                .or_else(|| pair(&changed, &alternatives))?;
+            return Some(self.outcome_question(step, 0, &facts, pair_to_ask, kind != Kind::Raft));
         }
         // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value would always be correct.
         let after = self.table.facts(step, version)?.clone();
-        all.retain(|one| after.get(&one.label) == facts.get(&one.label));
-        for one in &mut changed {
-            (one.value, one.version) = (facts[&one.label].value.clone(), 0);
+        alternatives.retain(|alternative| after.get(&alternative.label) == facts.get(&alternative.label));
+        for alternative in &mut changed {
+            alternative.value = facts[&alternative.label].value.clone();
+            alternative.version = 0;
         }
-        let [firsts, seconds] = [1, 2].map(|bit| if shape & bit == 0 { &all } else { &changed });
-        let asked = pair(firsts, seconds)?;
-        Some(self.outcome_question(step, version, &after, asked, true))
+        let [firsts, seconds] = [1, 2].map(|bit| if shape & bit == 0 { &alternatives } else { &changed });
+        let pair_to_ask = pair(firsts, seconds)?;
+        Some(self.outcome_question(step, version, &after, pair_to_ask, true))
     }
 
     /// Returns the values that these versions produce instead of those in `facts`, best first.
@@ -230,69 +235,75 @@ impl StepQuiz {
         facts: &Facts,
         versions: impl IntoIterator<Item = usize>,
     ) -> Vec<Alternative> {
-        let mut all = Vec::new();
+        let mut alternatives = Vec::new();
         for version in versions {
             for (label, other) in self.table.facts(step, version).into_iter().flatten() {
-                if facts.get(label).is_some_and(|own| own.value != other.value) {
-                    all.push(Alternative { label: label.clone(), value: other.value.clone(), version });
+                if facts.get(label).is_some_and(|original| original.value != other.value) {
+                    alternatives.push(Alternative {
+                        label: label.clone(),
+                        value: other.value.clone(),
+                        version,
+                    });
                 }
             }
         }
-        self.rng.shuffle(&mut all);
+        self.rng.shuffle(&mut alternatives);
         // A number that is off by one is often impossible, such as a term that does not exist.
         let is_off_by_one = |version: usize| {
-            let version = version.checked_sub(1).map(|place| &self.versions[place]);
-            version.is_some_and(|one| {
-                one.origin == Origin::Edit && one.change.mutant.kind == mutants::Kind::OffByOne
+            let version = version.checked_sub(1).map(|index| &self.versions[index]);
+            version.is_some_and(|version| {
+                version.origin == Origin::Edit && version.change.mutant.kind == mutants::Kind::OffByOne
             })
         };
-        all.sort_by_cached_key(|one| {
-            (is_off_by_one(one.version), self.times_used(&without_numbers(&one.label)))
+        alternatives.sort_by_cached_key(|alternative| {
+            (is_off_by_one(alternative.version), self.times_used(&without_numbers(&alternative.label)))
         });
-        all
+        alternatives
     }
 
-    /// Asks for two facts about the outcome with version `right`.
+    /// Asks for two facts about the outcome with version `correct`.
     fn outcome_question(
         &mut self,
         step: usize,
-        right: usize,
+        correct: usize,
         facts: &Facts,
-        mut asked: [Alternative; 2],
+        mut pair_to_ask: [Alternative; 2],
         is_about_own_code: bool,
     ) -> Draft {
-        let label = asked[0].label.clone();
-        self.rng.shuffle(&mut asked);
+        let label = pair_to_ask[0].label.clone();
+        self.rng.shuffle(&mut pair_to_ask);
         // The order of the values must not reveal which one is correct.
-        let [first, second] = asked.each_ref().map(|one| {
-            let mut values = [(&facts[&one.label].value, None), (&one.value, Some(one))];
+        let [first, second] = pair_to_ask.each_ref().map(|alternative| {
+            let mut values =
+                [(&facts[&alternative.label].value, None), (&alternative.value, Some(alternative))];
             self.rng.shuffle(&mut values);
-            values.map(|(value, wrong)| (format!("{}: {value}", one.label), wrong))
+            values.map(|(value, distractor)| (format!("{}: {value}", alternative.label), distractor))
         });
         let pairs = first.iter().flat_map(|first| second.iter().map(move |second| [first, second]));
         let choices: Vec<Choice> = pairs
             .map(|[first, second]| {
-                let wrong = [first.1, second.1].into_iter().flatten().map(|one| self.explain(one));
-                let why = wrong.collect::<Vec<_>>().join(" It ");
-                Choice { text: format!("{}; {}", first.0, second.0), why }
+                let distractor =
+                    [first.1, second.1].into_iter().flatten().map(|alternative| self.explain(alternative));
+                let explanation = distractor.collect::<Vec<_>>().join(" It ");
+                Choice { text: format!("{}; {}", first.0, second.0), why: explanation }
             })
             .collect();
-        let mut versions = vec![right, asked[0].version, asked[1].version];
+        let mut versions = vec![correct, pair_to_ask[0].version, pair_to_ask[1].version];
         versions.retain(|version| *version != 0);
-        let mut question = self.blank_question(step, right, &versions);
+        let mut question = self.blank_question(step, correct, &versions);
         let server = &self.table.steps[step].server;
-        let supposed = right.checked_sub(1).map_or_else(String::new, |place| {
-            let place = change_location(&self.versions[place].change);
-            format!("Suppose that the whole statement that starts at {place} is deleted. ")
+        let premise = correct.checked_sub(1).map_or_else(String::new, |index| {
+            let index = change_location(&self.versions[index].change);
+            format!("Suppose that the whole statement that starts at {index} is deleted. ")
         });
-        question.text = format!("{supposed}Which of these is true at the end of this step of {server}?");
+        question.text = format!("{premise}Which of these is true at the end of this step of {server}?");
         question.right = choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default();
         Draft { question: Question { choices, is_about_own_code, ..question }, versions, label }
     }
 
     /// Says where a wrong value comes from, as the rest of a sentence about a choice.
     fn explain(&self, Alternative { label, version, .. }: &Alternative) -> String {
-        let origin = match version.checked_sub(1).map(|place| &self.versions[place]) {
+        let origin = match version.checked_sub(1).map(|index| &self.versions[index]) {
             None => "the unchanged code".to_owned(),
             Some(Version { change, origin: Origin::Reference }) => {
                 format!("the reference solution's version of {}", change.function)
@@ -313,7 +324,7 @@ impl StepQuiz {
         deciding: Alternative,
         position: usize,
     ) -> Option<Draft> {
-        let Alternative { label, value, version: right } = deciding;
+        let Alternative { label, value, version: correct } = deciding;
         let is_harmless = |number: &usize| {
             self.versions[number - 1].origin == Origin::Deletion
                 && self.table.facts(step, *number).is_some_and(|other| other.get(&label) == facts.get(&label))
@@ -321,36 +332,38 @@ impl StepQuiz {
         let mut versions: Vec<usize> = (1..=self.versions.len()).filter(is_harmless).collect();
         self.rng.shuffle(&mut versions);
         // The best wrong choices also matter in this step, or are at least in the same function.
-        let function = &self.versions[right - 1].change.function;
+        let function = &self.versions[correct - 1].change.function;
         let is_elsewhere = |number: usize| self.versions[number - 1].change.function != *function;
         versions.sort_by_key(|number| (!self.table.differs(step, *number), is_elsewhere(*number)));
         let change = |number: &usize| &self.versions[number - 1].change;
-        let mut versions = lines_around(right, position, LINE_CHOICES, &versions, change)?;
-        let (choices, place) =
-            line_choices(change(&right), versions.iter().map(change), "leaves the result unchanged");
-        let mut question = self.blank_question(step, 0, &[right]);
+        let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change)?;
+        let (choices, index) =
+            line_choices(change(&correct), versions.iter().map(change), "leaves the result unchanged");
+        let mut question = self.blank_question(step, 0, &[correct]);
         question.text = format!(
             "One result of this step of {} is \"{label}: {}\". Each of these lines starts a statement. Which \
              statement, if deleted as a whole, would change that result?",
             self.table.steps[step].server, facts[&label].value
         );
         question.after = format!("  Without it, the result is \"{label}: {value}\".\n");
-        versions.push(right);
-        Some(Draft { question: Question { choices, right: place, ..question }, versions, label })
+        versions.push(correct);
+        Some(Draft { question: Question { choices, right: index, ..question }, versions, label })
     }
 
     /// Returns a question without text and choices that shows this step, and refers to the code of these versions.
-    fn blank_question(&self, step: usize, right: usize, versions: &[usize]) -> Question {
+    fn blank_question(&self, step: usize, correct: usize, versions: &[usize]) -> Question {
         let changes: Vec<_> = versions.iter().map(|number| &self.versions[number - 1].change).collect();
         let lines: BTreeSet<String> = changes.iter().map(|change| change_location(change)).collect();
         // A region's marker ends with the sections to read, in parentheses.
         let source = changes.first().and_then(|change| {
             let regions = regions::find(self.sources.text(&change.path)).ok()?;
-            let region =
-                regions.into_iter().find(|one| change.function.ends_with(&format!("::{}", one.function)))?;
+            let region = regions
+                .into_iter()
+                .find(|region| change.function.ends_with(&format!("::{}", region.function)))?;
             Some(region.sentence.strip_suffix(')')?.rsplit_once('(')?.1.to_owned())
         });
-        let (outcome, step) = (self.table.outcome(step, right), &self.table.steps[step]);
+        let outcome = self.table.outcome(step, correct);
+        let step = &self.table.steps[step];
         Question {
             before: step.format(),
             after: outcome.map(|outcome| step.format_outcome(outcome)).unwrap_or_default(),
@@ -364,14 +377,14 @@ impl StepQuiz {
     /// Whether the step has the same outcomes when it is the only one that a new process repeats. If not, they depend on
     /// something that the question does not show.
     fn is_repeatable(&self, step: usize, versions: &[usize]) -> Result<bool, CliError> {
-        let shown = &self.table.steps[step];
-        let again = (self.replay)(versions, shown.number)?;
-        let is_same = |version: &usize| again.facts(0, *version) == self.table.facts(step, *version);
-        Ok(again.steps == std::slice::from_ref(shown) && [0].iter().chain(versions).all(is_same))
+        let shown_step = &self.table.steps[step];
+        let replayed = (self.replay)(versions, shown_step.number)?;
+        let is_same = |version: &usize| replayed.facts(0, *version) == self.table.facts(step, *version);
+        Ok(replayed.steps == std::slice::from_ref(shown_step) && [0].iter().chain(versions).all(is_same))
     }
 }
 
 /// Returns a label without its numbers, so that the same fact about another server counts as the same topic.
 fn without_numbers(label: &str) -> String {
-    label.replace(|letter: char| letter.is_ascii_digit(), "")
+    label.replace(|character: char| character.is_ascii_digit(), "")
 }

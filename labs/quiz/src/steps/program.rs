@@ -69,9 +69,10 @@ impl StepProgram {
         let sources = Sources::read(&workspace.root, &files)?;
         let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let paths = &list.parts[list.position(part).map_err(CliError::usage)?].files;
-        let all = sources.generate_in(|path| paths.iter().any(|one| one == path))?;
-        let mut versions = select_versions(&all, &sources, seed);
-        versions.extend(reference.into_iter().flat_map(|root| reference_versions(&all, &sources, root)));
+        let candidates = sources.generate_in(|path| paths.iter().any(|own_path| own_path == path))?;
+        let mut versions = select_versions(&candidates, &sources, seed);
+        versions
+            .extend(reference.into_iter().flat_map(|root| reference_versions(&candidates, &sources, root)));
         let mut tree = Tree::open(&workspace.root, &files)?;
         tree.build_quickly();
         let mut binary = None;
@@ -91,32 +92,34 @@ impl StepProgram {
     }
 
     /// Runs the unchanged code and these versions on all steps, or only on the one with this number.
-    pub(super) fn run(&self, versions: &[usize], only: Option<usize>) -> Result<Table, CliError> {
+    pub(super) fn run(&self, versions: &[usize], step: Option<usize>) -> Result<Table, CliError> {
         let mut table = Table::default();
-        let mut left: Vec<usize> = [0].iter().chain(versions).copied().collect();
-        while !left.is_empty() {
-            table.read(&self.output(&left, only)?);
+        let mut remaining: Vec<usize> = [0].iter().chain(versions).copied().collect();
+        while !remaining.is_empty() {
+            table.read(&self.output(&remaining, step)?);
             // If a version has crashed the program, continue with the next one.
-            let done = left.iter().position(|one| Some(*one) == table.last_begun);
-            let Some(done) = done.filter(|_| table.outcome(0, 0).is_some()) else {
-                let what = table.panic.map_or("crashes or hangs".to_owned(), |why| format!("panics ({why})"));
+            let last_index = remaining.iter().position(|version| Some(*version) == table.last_begun);
+            let Some(last_index) = last_index.filter(|_| table.outcome(0, 0).is_some()) else {
+                let problem = table
+                    .panic
+                    .map_or("crashes or hangs".to_owned(), |message| format!("panics ({message})"));
                 return Err(CliError::usage(format!(
-                    "the {} code {what}, but the quiz needs working code. Run `cargo labs progress` to see what \
+                    "the {} code {problem}, but the quiz needs working code. Run `cargo labs progress` to see what \
                      to do next",
                     self.part
                 )));
             };
-            left.drain(..=done);
+            remaining.drain(..=last_index);
         }
         Ok(table)
     }
 
-    fn output(&self, versions: &[usize], only: Option<usize>) -> Result<String, CliError> {
+    fn output(&self, versions: &[usize], step: Option<usize>) -> Result<String, CliError> {
         let (_folder, binary) = crate::run::with_folder(&self.binary)?;
         let versions: Vec<String> = versions.iter().map(usize::to_string).collect();
         let mut command = binary.command("steps");
         command.args([&self.part, &self.seed.to_string(), &versions.join(",")]);
-        command.args(only.map(|number| number.to_string())).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.args(step.map(|number| number.to_string())).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child =
             command.spawn().with_context(|| format!("cannot start {}", binary.path().display()))?;
         let (sender, receiver) = mpsc::channel();
@@ -135,37 +138,47 @@ impl StepProgram {
 }
 
 /// Selects all deletions, and equally many other changes from each function.
-fn select_versions(all: &[GeneratedMutant], sources: &Sources, seed: u64) -> Vec<Version> {
+fn select_versions(candidates: &[GeneratedMutant], sources: &Sources, seed: u64) -> Vec<Version> {
     let version = |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
     let mut others: Vec<&GeneratedMutant> =
-        all.iter().filter(|one| OTHER_KINDS.contains(&one.mutant.kind)).collect();
+        candidates.iter().filter(|change| OTHER_KINDS.contains(&change.mutant.kind)).collect();
     Rng::with_seed(seed).shuffle(&mut others);
     let mut counts = BTreeMap::new();
-    others
-        .sort_by_cached_key(|one| *counts.entry(&one.function).and_modify(|count| *count += 1).or_insert(0));
+    others.sort_by_cached_key(|change| {
+        *counts.entry(&change.function).and_modify(|count| *count += 1).or_insert(0)
+    });
     others.truncate(MAX_OTHER_CHANGES);
-    let deleted = deletions(all, sources).into_iter().map(|place| &all[place]).map(version(Origin::Deletion));
+    let deleted = deletions(candidates, sources)
+        .into_iter()
+        .map(|index| &candidates[index])
+        .map(version(Origin::Deletion));
     deleted.chain(others.into_iter().map(version(Origin::Edit))).collect()
 }
 
 /// Returns the reference solution's version of each function that the student has written differently.
-fn reference_versions(all: &[GeneratedMutant], sources: &Sources, root: &Path) -> Vec<Version> {
+fn reference_versions(candidates: &[GeneratedMutant], sources: &Sources, root: &Path) -> Vec<Version> {
     let mut functions = BTreeSet::new();
     let mut files = BTreeMap::new();
-    let replace = |one: &GeneratedMutant| {
-        let (text, bodies) = files.entry(one.path.clone()).or_insert_with(|| {
-            let text = std::fs::read_to_string(root.join(&one.path)).unwrap_or_default();
+    let replace = |candidate: &GeneratedMutant| {
+        let (text, bodies) = files.entry(candidate.path.clone()).or_insert_with(|| {
+            let text = std::fs::read_to_string(root.join(&candidate.path)).unwrap_or_default();
             let bodies = mutants::bodies(&text).unwrap_or_default();
             (text, bodies)
         });
-        let body = &text[bodies.iter().find(|body| body.name == one.function)?.bytes.clone()];
-        let own = sources.bodies(&one.path)[one.mutant.body].bytes.clone();
-        let is_same = body.split_whitespace().eq(sources.text(&one.path)[own.clone()].split_whitespace());
-        let mut change = one.clone();
-        (change.mutant.at, change.mutant.new) = (own, body.to_owned());
+        let body = &text[bodies.iter().find(|body| body.name == candidate.function)?.bytes.clone()];
+        let own_range = sources.bodies(&candidate.path)[candidate.mutant.body].bytes.clone();
+        let is_same =
+            body.split_whitespace().eq(sources.text(&candidate.path)[own_range.clone()].split_whitespace());
+        let mut change = candidate.clone();
+        change.mutant.at = own_range;
+        change.mutant.new = body.to_owned();
         (!is_same).then_some(Version { change, origin: Origin::Reference })
     };
-    all.iter().filter(|one| functions.insert((&one.path, one.mutant.body))).filter_map(replace).collect()
+    candidates
+        .iter()
+        .filter(|candidate| functions.insert((&candidate.path, candidate.mutant.body)))
+        .filter_map(replace)
+        .collect()
 }
 
 fn combine(versions: &[Version], sources: &Sources) -> Result<BTreeMap<String, Program>, CliError> {

@@ -58,8 +58,9 @@ impl Table {
                     input: input.to_owned(),
                 }),
                 ["outcome", id, core, effects] => {
-                    let (core, effects) = (core.to_owned(), effects.to_owned());
-                    self.outcomes.insert(id.to_owned(), Outcome { core, effects, facts: OnceCell::new() });
+                    let outcome =
+                        Outcome { core: core.into(), effects: effects.into(), facts: OnceCell::new() };
+                    self.outcomes.insert(id.to_owned(), outcome);
                 }
                 ["begin", version] => self.last_begun = version.parse().ok(),
                 ["version", version, ids] => {
@@ -85,7 +86,7 @@ impl Table {
 
     /// Whether this version completes the step, but with a different outcome from the unchanged code.
     pub fn differs(&self, step: usize, version: usize) -> bool {
-        matches!((self.outcome(step, 0), self.outcome(step, version)), (Some(own), Some(other)) if !std::ptr::eq(own, other))
+        matches!((self.outcome(step, 0), self.outcome(step, version)), (Some(original), Some(other)) if !std::ptr::eq(original, other))
     }
 }
 
@@ -98,7 +99,9 @@ impl Step {
 
     /// Formats the state and the input. Nothing that the core can read is left out.
     pub fn format(&self) -> String {
-        let (server, core, input) = (&self.server, Value::parse(&self.core), Value::parse(&self.input));
+        let server = &self.server;
+        let core = Value::parse(&self.core);
+        let input = Value::parse(&self.input);
         if let Some(saved) = input.first().filter(|_| input.name() == "Restart") {
             return format!(
                 "  {server} starts with:\n{}\n  Its disk contains:\n{}",
@@ -115,7 +118,8 @@ impl Step {
 
     /// Formats the fields that the step changes, and its effects.
     pub fn format_outcome(&self, outcome: &Outcome) -> String {
-        let (before, after) = (Value::parse(&self.core), Value::parse(&outcome.core));
+        let before = Value::parse(&self.core);
+        let after = Value::parse(&outcome.core);
         let changed = after.items().iter().filter(|item| !before.items().contains(item));
         let changed =
             changed.map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
@@ -128,14 +132,16 @@ impl Step {
 
 /// Formats a struct's fields: the short ones share a line, and the empty ones are only named.
 fn fields(value: &Value) -> String {
-    let (mut short, mut long, mut empty) = (Vec::new(), Vec::new(), Vec::new());
+    let mut short = Vec::new();
+    let mut long = Vec::new();
+    let mut empty = Vec::new();
     for (name, value) in value.items() {
         let name = name.as_deref().unwrap_or_default();
         match value {
             Value::Group { .. } if value.is_empty() => empty.push(name),
             Value::Group { name: kind, .. } if kind != "Some" || value.to_string().contains(' ') => {
                 let is_map_of_structs =
-                    kind.is_empty() && value.first().is_some_and(|one| one.items().len() > 2);
+                    kind.is_empty() && value.first().is_some_and(|first| first.items().len() > 2);
                 match value.items() {
                     items @ [(Some(_), _), ..] if is_map_of_structs => {
                         long.extend(items.iter().map(|(key, value)| {

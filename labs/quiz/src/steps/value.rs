@@ -83,8 +83,8 @@ impl Value {
 
 /// Prints the value without the names of structs and without `Some`.
 impl fmt::Display for Value {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Value::Group { name, bracket, items } = self else { return out.write_str(self.name()) };
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Value::Group { name, bracket, items } = self else { return formatter.write_str(self.name()) };
         let special = match name.as_str() {
             "Some" => self.first().map(Value::to_string),
             "Log" => self.format_log(),
@@ -92,7 +92,7 @@ impl fmt::Display for Value {
             _ => None,
         };
         if let Some(special) = special {
-            return out.write_str(&special);
+            return formatter.write_str(&special);
         }
         let is_shown = |(_, value): &&(Option<String>, Value)| name != "Membership" || !value.is_empty();
         let items = items.iter().filter(is_shown).map(|(key, value)| match key {
@@ -104,9 +104,9 @@ impl fmt::Display for Value {
         let is_obvious = ["Args", "Reply"].iter().any(|end| name.len() > end.len() && name.ends_with(end))
             || OBVIOUS_NAMES.contains(&name.as_str());
         match bracket {
-            '{' if is_obvious || name.is_empty() => write!(out, "{{{items}}}"),
-            '{' => write!(out, "{name} {{{items}}}"),
-            _ => write!(out, "{name}{bracket}{items}{}", closing(*bracket)),
+            '{' if is_obvious || name.is_empty() => write!(formatter, "{{{items}}}"),
+            '{' => write!(formatter, "{name} {{{items}}}"),
+            _ => write!(formatter, "{name}{bracket}{items}{}", closing(*bracket)),
         }
     }
 }
@@ -124,7 +124,7 @@ fn closing(bracket: char) -> char {
 
 fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
     let name = parse_word(rest).filter(|_| depth < MAX_DEPTH)?;
-    let Some(bracket) = rest.chars().next().filter(|letter| "([{".contains(*letter)) else {
+    let Some(bracket) = rest.chars().next().filter(|character| "([{".contains(*character)) else {
         return (!name.is_empty()).then_some(Value::Atom(name));
     };
     *rest = &rest[1..];
@@ -148,14 +148,15 @@ fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
 
 /// Consumes the text up to the next bracket, comma or colon outside a string.
 fn parse_word(rest: &mut &str) -> Option<String> {
-    let (mut quoted, mut escaped) = (false, false);
-    let end = rest.find(|letter| {
-        let is_end = !quoted && "()[]{},:".contains(letter);
-        quoted ^= letter == '"' && !escaped;
-        escaped = quoted && letter == '\\' && !escaped;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
+    let end = rest.find(|character| {
+        let is_end = !is_quoted && "()[]{},:".contains(character);
+        is_quoted ^= character == '"' && !is_escaped;
+        is_escaped = is_quoted && character == '\\' && !is_escaped;
         is_end
     });
     let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
     *rest = after;
-    (!quoted).then(|| word.trim().to_owned())
+    (!is_quoted).then(|| word.trim().to_owned())
 }

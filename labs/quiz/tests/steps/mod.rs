@@ -64,8 +64,8 @@ fn quiz(seed: u64, hidden: usize) -> StepQuiz {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let sources = Sources::read(&root, &Files::new()).expect("the workspace lists students' files");
     let replay = Box::new(move |_: &[usize], step| Ok::<_, CliError>(table(&[step], hidden)));
-    let all = table(&Vec::from_iter(0..STEPS), 0);
-    StepQuiz::new(sources, (1..=REFERENCE).map(version).collect(), all, replay, seed)
+    let full_table = table(&Vec::from_iter(0..STEPS), 0);
+    StepQuiz::new(sources, (1..=REFERENCE).map(version).collect(), full_table, replay, seed)
 }
 
 fn ask(quiz: &mut StepQuiz, number: usize) -> Question {
@@ -74,7 +74,7 @@ fn ask(quiz: &mut StepQuiz, number: usize) -> Question {
 
 /// Returns the number that follows this text.
 fn number_after(text: &str, before: &str) -> Option<usize> {
-    text.split_once(before)?.1.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()
+    text.split_once(before)?.1.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
 }
 
 /// Whether every statement about a field in this text is true after the step.
@@ -91,12 +91,12 @@ fn exactly_one_choice_follows_from_what_a_question_shows() {
         for number in 1..=5 {
             let question = ask(&mut quiz, number);
             let step = number_after(&question.before, "seen: ").expect("the state is shown");
-            let supposed = number_after(&question.text, "core.rs:").unwrap_or(0);
+            let deleted_line = number_after(&question.text, "core.rs:").unwrap_or(0);
             let is_right = |text: &str| match number_after(text, "core.rs:") {
                 Some(deleted) => is_true(&question.text, step, 0) && !is_true(&question.text, step, deleted),
-                None => is_true(text, step, supposed),
+                None => is_true(text, step, deleted_line),
             };
-            let right = (0..question.choices.len()).filter(|place| is_right(&question.choices[*place].text));
+            let right = (0..question.choices.len()).filter(|index| is_right(&question.choices[*index].text));
             assert_eq!(Vec::from_iter(right), [question.right], "{question:#?}");
             positions.insert(question.right);
         }
@@ -109,10 +109,13 @@ fn the_first_question_is_about_a_difference_from_the_reference_and_the_others_ar
     for seed in 0..10 {
         let mut quiz = quiz(seed, 0);
         let questions = [1, 2, 3].map(|number| ask(&mut quiz, number));
-        let steps = questions.each_ref().map(|one| number_after(&one.before, "seen: "));
+        let steps = questions.each_ref().map(|question| number_after(&question.before, "seen: "));
         assert_eq!(steps[0], Some(UNUSUAL_STEP));
         assert!(
-            questions[0].choices.iter().any(|one| one.why.contains("the reference solution's version of f0"))
+            questions[0]
+                .choices
+                .iter()
+                .any(|choice| choice.why.contains("the reference solution's version of f0"))
         );
         assert_eq!(BTreeSet::from(steps).len(), 3);
         let lines = [&questions[1].lines[0], &questions[2].text].map(|text| number_after(text, "core.rs:"));
