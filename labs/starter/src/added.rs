@@ -45,17 +45,15 @@ const SETTINGS: [(&str, &str); 6] = [
 pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: Assistants) {
     let labs: Vec<&str> = parts.iter().map(|part| part.lab.as_str()).collect();
     let lists: Vec<String> =
-        parts.iter().enumerate().map(|(place, part)| list_files(part, place < solved)).collect();
+        parts.iter().enumerate().map(|(index, part)| list_files(part, index < solved)).collect();
     let fill = |text: &str| text.replace("@FILES@", &lists.join("\n"));
     let agents = include_str!("added/AGENTS.md").replace("@ASKED@", assistants.text().trim_end());
     for (path, text) in SETTINGS.into_iter().chain([("AGENTS.md", agents.as_str())]) {
         files.entry(path.to_owned()).or_insert_with(|| fill(text).into_bytes());
     }
     if solved > 0 {
-        files.insert(
-            labs::student_files::PROVIDED.to_owned(),
-            (labs[..solved].join("\n") + "\n").into_bytes(),
-        );
+        let list = labs[..solved].join("\n") + "\n";
+        files.insert(labs::student_files::PROVIDED.to_owned(), list.into_bytes());
     }
     let readme = readme(files, parts, solved);
     files.insert("README.md".to_owned(), fill(&readme).into_bytes());
@@ -63,11 +61,11 @@ pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: 
 
 /// Returns the README. The second command in it tests the first unsolved part.
 fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
-    let open = parts.get(solved);
-    let lab = open.or(parts.last()).map_or("", |part| part.lab.as_str());
+    let first_unsolved = parts.get(solved);
+    let lab = first_unsolved.or(parts.last()).map_or("", |part| part.lab.as_str());
     let mut tests = files.keys().filter(|path| path.ends_with(&format!("/{lab}.rs")));
     let package = tests.find_map(|path| Some(path.split_once("/tests/labs/")?.0)).unwrap_or("raft");
-    let (result, next_step) = match open {
+    let (result, next_step) = match first_unsolved {
         Some(_) => (
             "fails as expected: nothing is implemented yet",
             format!(

@@ -107,11 +107,11 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut crates: BTreeMap<String, bool> = BTreeMap::new();
     for (path, regions) in &regions {
         let text = String::from_utf8_lossy(&course[path]);
-        let is_open = |region: &&Region| list.position(&region.lab).is_ok_and(|part| part >= solved);
-        let open: Vec<&Region> = regions.iter().filter(is_open).collect();
-        let has_stubs = !open.is_empty();
+        let is_unsolved = |region: &&Region| list.position(&region.lab).is_ok_and(|part| part >= solved);
+        let unsolved: Vec<&Region> = regions.iter().filter(is_unsolved).collect();
+        let has_stubs = !unsolved.is_empty();
         if has_stubs {
-            let text = regions::replace_bodies(&text, open, handout.new_body);
+            let text = regions::replace_bodies(&text, unsolved, handout.new_body);
             files.insert(path.clone(), insert_below_docs(&text, ALLOW_IN_FILE).into_bytes());
         }
         if let Some((package, _)) = path.split_once("/src/") {
@@ -140,7 +140,8 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
 /// # Errors
 /// Returns an error if the workspace or the list of students' files cannot be read.
 pub fn invalid_markers(root: &Path) -> anyhow::Result<Vec<String>> {
-    let (course, list) = (files::read_workspace(root)?, StudentFiles::load(root)?);
+    let course = files::read_workspace(root)?;
+    let list = StudentFiles::load(root)?;
     Ok(regions_by_file(&course, &list).err().unwrap_or_default())
 }
 
@@ -152,35 +153,38 @@ pub fn regions_by_file(
     course: &Files,
     list: &StudentFiles,
 ) -> Result<BTreeMap<String, Vec<Region>>, Vec<String>> {
-    let (mut found, mut wrong) = (BTreeMap::new(), Vec::new());
+    let mut regions_by_path = BTreeMap::new();
+    let mut problems = Vec::new();
     for (path, bytes) in course.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs")) {
         match regions::find(&String::from_utf8_lossy(bytes)) {
             Ok(regions) if regions.is_empty() => {}
             Ok(regions) => {
                 let unlisted = regions.iter().filter(|region| !list.owns(&region.lab, path));
-                wrong.extend(unlisted.map(|Region { lab, line, .. }| {
+                problems.extend(unlisted.map(|Region { lab, line, .. }| {
                     format!(
                         "{path}:{line}: this file has a {lab} region, but {} does not list it for {lab}; list it, \
                          or move the function",
                         student_files::PATH
                     )
                 }));
-                found.insert(path.clone(), regions);
+                regions_by_path.insert(path.clone(), regions);
             }
-            Err(error) => wrong.push(format!("{path}:{}: {}", error.line, error.sentence)),
+            Err(error) => problems.push(format!("{path}:{}: {}", error.line, error.sentence)),
         }
     }
     let list_path = student_files::PATH;
     for (lab, file) in list.all().flat_map(|part| part.files.iter().map(|file| (&part.lab, file))) {
-        let has_region = found.get(file).is_some_and(|regions| regions.iter().any(|one| one.lab == *lab));
-        let is_told = wrong.iter().any(|sentence| sentence.starts_with(&format!("{file}:")));
+        let has_region =
+            regions_by_path.get(file).is_some_and(|regions| regions.iter().any(|region| region.lab == *lab));
+        let is_reported = problems.iter().any(|message| message.starts_with(&format!("{file}:")));
         if !course.contains_key(file) {
-            wrong.push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
-        } else if !has_region && !is_told {
-            wrong.push(format!("{file}: {list_path} lists this file for {lab}, but it has no {lab} region"));
+            problems.push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
+        } else if !has_region && !is_reported {
+            problems
+                .push(format!("{file}: {list_path} lists this file for {lab}, but it has no {lab} region"));
         }
     }
-    if wrong.is_empty() { Ok(found) } else { Err(wrong) }
+    if problems.is_empty() { Ok(regions_by_path) } else { Err(problems) }
 }
 
 /// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would format them.

@@ -7,11 +7,11 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     labs::error::exit_quietly_when_output_closes();
-    let done = match Cli::parse().command {
+    let result = match Cli::parse().command {
         Command::Starter(arguments) => publish::main(&arguments),
         Command::CheckStarter(arguments) => check::main(&arguments),
     };
-    done.unwrap_or_else(|error| {
+    result.unwrap_or_else(|error| {
         eprintln!("error: {error}");
         error.exit_code()
     })

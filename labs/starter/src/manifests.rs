@@ -33,11 +33,11 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     if let Some(members) = workspace.get_mut("members").and_then(Item::as_array_mut) {
         members.retain(|member| {
             let directory = member.as_str().unwrap_or_default();
-            let stays = directory.ends_with('*') || packages.iter().any(|package| package == directory);
-            if !stays {
+            let is_kept = directory.ends_with('*') || packages.iter().any(|package| package == directory);
+            if !is_kept {
                 removed.insert(directory.to_owned());
             }
-            stays
+            is_kept
         });
     }
     if let Some(shared) = workspace.get_mut("dependencies").and_then(Item::as_table_mut) {
@@ -91,11 +91,11 @@ fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Fil
             let text = |key: &str| target.get(key).and_then(Item::as_str);
             let name = text("name").unwrap_or_default();
             let path = text("path").map(str::to_owned);
-            let places = path.map_or_else(
+            let candidates = path.map_or_else(
                 || vec![format!("{folder}/{name}.rs"), format!("{folder}/{name}/main.rs")],
                 |path| vec![path],
             );
-            places.iter().any(|place| files.contains_key(&format!("{package}/{place}")))
+            candidates.iter().any(|candidate| files.contains_key(&format!("{package}/{candidate}")))
         });
         if targets.is_empty() {
             manifest.remove(kind);

@@ -63,7 +63,7 @@ fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
     let mut functions = Vec::new();
     for path in core {
         let regions =
-            regions::find(&text(files, path)?).map_err(|why| anyhow!("{path}: {}", why.sentence))?;
+            regions::find(&text(files, path)?).map_err(|error| anyhow!("{path}: {}", error.sentence))?;
         functions.extend(regions.into_iter().map(|region| region.function).filter(|name| name.contains('_')));
     }
     Ok(functions)
@@ -76,8 +76,8 @@ fn convert_handouts(
     core: &[&str],
     functions: &[String],
 ) -> anyhow::Result<()> {
-    let is_of_core = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
-    for Part { lab, .. } in guided.all().filter(is_of_core) {
+    let is_core_part = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
+    for Part { lab, .. } in guided.all().filter(is_core_part) {
         files.remove(&format!("{HINTS}{lab}.toml"));
         edit_file(files, &format!("{BOOK}{lab}.md"), |text| {
             let task = between(text, "\n**You write** ", "\n\n")?;
@@ -99,11 +99,11 @@ fn convert_handouts(
     })?;
     let first = regions::find(TEMPLATE).map_err(|error| anyhow!(error.sentence))?.swap_remove(0);
     let line = 1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
-    let said =
+    let message =
         format!("not implemented: {}: {}: {} ({OWN_CORE}:{line})", first.lab, first.function, first.sentence);
     edit_file(files, &format!("{BOOK}start.md"), |text| {
         let sample = between(text, "\nnot implemented: lab2a: ", "\n```")?;
-        Some(text.replace(sample, &format!("\n{}", textwrap::fill(&said, 88))))
+        Some(text.replace(sample, &format!("\n{}", textwrap::fill(&message, 88))))
     })?;
     for (path, bytes) in files.iter_mut() {
         if path.starts_with(HINTS) {
@@ -149,9 +149,9 @@ fn edit_file(files: &mut Files, path: &str, new: impl FnOnce(&str) -> Option<Str
     Ok(())
 }
 
-/// Returns the text from the first `begin` up to the next `end` after it.
-fn between<'a>(text: &'a str, begin: &str, end: &str) -> Option<&'a str> {
-    let rest = &text[text.find(begin)?..];
-    let length = rest[begin.len()..].find(end)?;
-    Some(&rest[..begin.len() + length])
+/// Returns the text from the first `start` up to the next `end` after it.
+fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    let rest = &text[text.find(start)?..];
+    let length = rest[start.len()..].find(end)?;
+    Some(&rest[..start.len() + length])
 }

@@ -33,9 +33,9 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
     let solved = solved_parts(&workspace.root, &handout).map_err(CliError::usage)?;
     let (count, repository) =
-        write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|why| {
+        write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|error| {
             CliError::failed(format!(
-                "{why:#}. The directory {} is incomplete; delete it and try again",
+                "{error:#}. The directory {} is incomplete; delete it and try again",
                 out.display()
             ))
         })?;
@@ -51,13 +51,13 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
 /// Rejects a directory that is not empty.
 fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
     let has_entries = std::fs::read_dir(directory).map(|mut entries| entries.next().is_some());
-    let sentence = match has_entries {
+    let message = match has_entries {
         Ok(false) => return Ok(()),
         Ok(true) => "is not empty and will not be overwritten".to_owned(),
-        Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        Err(why) => format!("cannot be used: {why}"),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => format!("cannot be used: {error}"),
     };
-    Err(CliError::usage(format!("{} {sentence}; choose an empty or new directory", directory.display())))
+    Err(CliError::usage(format!("{} {message}; choose an empty or new directory", directory.display())))
 }
 
 /// Rejects a directory in the course's own tree, because the next starter would contain it. The build directory is
@@ -106,8 +106,8 @@ fn write(
         vendor::add(&starter)?;
     }
     let mut paths = files::paths_below(out)?;
-    let own = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR)).cloned();
-    let written = files::read(out, own)?;
+    let kit_paths = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR)).cloned();
+    let written = files::read(out, kit_paths)?;
     let record = KitRecord::from_files(&written, solved).to_text().into_bytes();
     files::write(&Files::from([(kit_record::PATH.to_owned(), record)]), out)?;
     paths.push(kit_record::PATH.to_owned());
@@ -133,8 +133,8 @@ fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
             "It is a git repository with one commit.\nnote: it is inside another repository, {outer}, which \
              will not include its files; move it elsewhere before you publish it."
         ),
-        (Err(why), _) => format!(
-            "note: it is not a git repository yet, because {why:#}. Students need one to upgrade: run `git \
+        (Err(error), _) => format!(
+            "note: it is not a git repository yet, because {error:#}. Students need one to upgrade: run `git \
              init`, `git add --all` and `git commit` there."
         ),
     }

@@ -32,8 +32,8 @@ pub(crate) fn select(course: &Files) -> Files {
     let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
     let is_selected = |path: &str| {
-        let mut inside = packages.iter().filter_map(|package| path.strip_prefix(package));
-        !COURSE_ONLY.iter().any(|stays| path.starts_with(stays)) && !inside.any(is_for_developers)
+        let mut relative_paths = packages.iter().filter_map(|package| path.strip_prefix(package));
+        !COURSE_ONLY.iter().any(|prefix| path.starts_with(prefix)) && !relative_paths.any(is_for_developers)
     };
     let selected = course.iter().filter(|(path, _)| is_selected(path)).map(|(path, bytes)| {
         if !path.contains(GRADED_TESTS) || !path.ends_with(".rs") {
@@ -59,13 +59,14 @@ pub(crate) fn remove_dead_links(starter: &mut Files, course: &Files) {
     let missing: Vec<&String> = course.keys().filter(|path| !starter.contains_key(*path)).collect();
     for (page, bytes) in starter.iter_mut().filter(|(path, _)| path.ends_with(".md")) {
         let mut text = String::from_utf8_lossy(bytes).into_owned();
-        let middles: Vec<usize> = text.rmatch_indices("](").map(|(at, _)| at).collect();
-        for middle in middles {
-            let (Some(start), Some(length)) = (text[..middle].rfind('['), text[middle..].find(')')) else {
+        let separators: Vec<usize> = text.rmatch_indices("](").map(|(index, _)| index).collect();
+        for separator in separators {
+            let (Some(start), Some(length)) = (text[..separator].rfind('['), text[separator..].find(')'))
+            else {
                 continue;
             };
-            if missing.contains(&&resolve(page, &text[middle + 2..middle + length])) {
-                text.replace_range(middle..=middle + length, "");
+            if missing.contains(&&resolve(page, &text[separator + 2..separator + length])) {
+                text.replace_range(separator..=separator + length, "");
                 text.remove(start);
             }
         }

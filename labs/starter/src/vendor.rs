@@ -40,8 +40,8 @@ pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]).stdin(Stdio::null());
     let output = vendor.output().map_err(cargo_spawn_error)?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        bail!("cannot download the dependencies (network access is required): {}", said.trim());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("cannot download the dependencies (network access is required): {}", stderr.trim());
     }
     for (path, lines) in [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)] {
         let text = std::fs::read_to_string(starter.root.join(path)).unwrap_or_default() + lines;
@@ -64,9 +64,9 @@ fn needed_crates(starter: &Workspace) -> anyhow::Result<BTreeSet<String>> {
         let mut metadata = starter.cargo();
         metadata.args(["metadata", "--offline", "--format-version", "1", "--filter-platform", platform]);
         let output = metadata.stdin(Stdio::null()).output().map_err(cargo_spawn_error)?;
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         let metadata: Value = serde_json::from_slice(&output.stdout)
-            .map_err(|_| anyhow!("cargo cannot read the vendored crates: {}", said.trim()))?;
+            .map_err(|_| anyhow!("cargo cannot read the vendored crates: {}", stderr.trim()))?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         needed.extend(packages.filter_map(|package| {
             Some(format!("{}-{}", package["name"].as_str()?, package["version"].as_str()?))
@@ -79,10 +79,10 @@ fn needed_crates(starter: &Workspace) -> anyhow::Result<BTreeSet<String>> {
 fn keep_manifest_only(directory: &Path) -> std::io::Result<()> {
     let manifest = std::fs::read(directory.join("Cargo.toml"))?;
     let list = directory.join(".cargo-checksum.json");
-    let sums: Value = serde_json::from_slice(&std::fs::read(&list)?)?;
+    let checksums: Value = serde_json::from_slice(&std::fs::read(&list)?)?;
     std::fs::remove_dir_all(directory)?;
     std::fs::create_dir_all(directory.join("src"))?;
     std::fs::write(directory.join("Cargo.toml"), manifest)?;
     std::fs::write(directory.join("src/lib.rs"), "")?;
-    std::fs::write(list, json!({ "files": {}, "package": sums["package"] }).to_string())
+    std::fs::write(list, json!({ "files": {}, "package": checksums["package"] }).to_string())
 }

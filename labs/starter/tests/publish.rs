@@ -28,15 +28,14 @@ fn starter(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String
 
 fn a_starter_is_one_commit_that_can_be_upgraded() {
     testkit::program("git");
-    let (course, place) = (workspace(&[]), tempfile::tempdir().expect("a directory"));
+    let course = workspace(&[]);
+    let parent = tempfile::tempdir().expect("a directory");
     let commits = ["one", "two"].map(|name| {
-        let out = place.path().join(name);
+        let out = parent.path().join(name);
         let arguments = ["--solved", "lab2a", "--out", out.to_str().expect("the path is valid UTF-8")];
-        let (code, said, wrong) = starter(&arguments, course.path());
-        assert!(
-            code == Some(0) && said.ends_with("It is a git repository with one commit.\n"),
-            "{said}{wrong}"
-        );
+        let (code, stdout, stderr) = starter(&arguments, course.path());
+        assert!(code == Some(0), "{stdout}{stderr}");
+        assert!(stdout.ends_with("It is a git repository with one commit.\n"), "{stdout}{stderr}");
         let git = Git::at(&out);
         assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), "");
         let starter =
@@ -49,13 +48,14 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
 
 fn invalid_output_directories_are_rejected() {
     let course = workspace(&[("file", "")]);
-    for (out, sentence) in [
+    for (out, message) in [
         (".", "error: . is not empty and will not be overwritten; choose an empty or new"),
         ("file", "error: file cannot be used: "),
         ("new", "error: new is inside the course's own tree and would become part of it; choose a directory"),
     ] {
-        let (code, _, said) = starter(&["--out", out], course.path());
-        assert!(code == Some(2) && said.starts_with(sentence) && said.lines().count() == 1, "{out}: {said}");
+        let (code, _, stderr) = starter(&["--out", out], course.path());
+        assert!(code == Some(2), "{out}: {stderr}");
+        assert!(stderr.starts_with(message) && stderr.lines().count() == 1, "{out}: {stderr}");
     }
     let (_, help, _) = starter(&["--help"], course.path());
     assert!(help.contains("Usage: cargo labs starter [OPTIONS] --out <DIR>"), "{help}");

@@ -111,21 +111,21 @@ fn line_endings_and_comments_are_preserved() {
 fn selected_regions_can_be_replaced() {
     let text = "// region lab2a: one\nfn one() { 1; }\n// region lab2b: two\nfn two() { 2; }\n";
     let regions = find(text).expect("both markers are valid");
-    let of_2b: Vec<&Region> = regions.iter().filter(|region| region.lab == "lab2b").collect();
-    let out = replace_bodies(text, of_2b, |region, _| stub(region));
+    let lab2b_regions: Vec<&Region> = regions.iter().filter(|region| region.lab == "lab2b").collect();
+    let out = replace_bodies(text, lab2b_regions, |region, _| stub(region));
     assert!(out.contains("fn one() { 1; }") && out.contains("lab2b: two: two"), "{out}");
 }
 
 #[test]
 fn a_marker_needs_a_function() {
-    let sentence = "no function directly below this marker";
+    let expected = "no function directly below this marker";
     for text in [
         "fn a() {}\n// region lab2a: nothing follows\n",
         "\n// region lab2a: a type follows\nstruct S;\nfn a() {}\n",
         "trait T {\n// region lab2a: no body\nfn a(&self);\n}\nfn b() {}\n",
     ] {
-        let (line, said) = error(text);
-        assert!(line == 2 && said.starts_with(sentence), "{line}: {said}");
+        let (line, message) = error(text);
+        assert!(line == 2 && message.starts_with(expected), "{line}: {message}");
     }
 }
 
@@ -146,8 +146,8 @@ fn a_body_has_only_one_marker() {
 #[test]
 fn a_marker_needs_a_lab_and_a_description() {
     for text in ["// region\nfn a() {}\n", "// region lab2a\nfn a() {}\n", "// region lab2a:\nfn a() {}\n"] {
-        let written = "invalid marker; expected `// region lab2a: What the student has to write.`";
-        assert_eq!(error(text), (1, written.to_owned()));
+        let expected = "invalid marker; expected `// region lab2a: What the student has to write.`";
+        assert_eq!(error(text), (1, expected.to_owned()));
     }
     assert!(error("// region lab2a: x\nfn a( {}\n").1.starts_with("invalid Rust: "));
 }

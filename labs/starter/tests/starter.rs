@@ -26,7 +26,7 @@ pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let manifest = "[workspace]\nmembers = [\n    # ours\n    \"raft\",\n    \"grading\",\n]\n\n[profile.dev.package.grading]\nopt-level = 0\n[profile.dev.package.raft]\nopt-level = 2\n\n[workspace.dependencies]\n\
                     raft = { path = \"raft\" }\ngrading = { path = \"grading\" }\n";
-    let good = [
+    let defaults = [
         ("Cargo.toml", manifest),
         (
             ".cargo/config.toml",
@@ -51,12 +51,16 @@ pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
         ("CONTRIBUTING.md", "how to change it"),
         ("target/debug/x", "build output"),
     ];
-    for (path, text) in good.iter().chain(changes) {
+    for (path, text) in defaults.iter().chain(changes) {
         let path = directory.path().join(path);
         std::fs::create_dir_all(path.parent().expect("it is below the workspace")).expect("a directory");
         std::fs::write(path, text).expect("a file");
     }
     directory
+}
+
+fn course_root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace")
 }
 
 fn text(files: &Files, path: &str) -> String {
@@ -96,11 +100,8 @@ fn a_starter_contains_the_right_files() {
     assert!(!manifest.contains("grading") && manifest.contains("# ours\n    \"raft\",\n]"), "{manifest}");
     assert_eq!(text(&files, ".cargo/config.toml"), "[alias]\nlabs = \"run --package labs --\"\n");
     let readme = text(&files, "README.md");
-    assert!(
-        readme.contains("cargo test -p raft lab2a_01      # fails as expected")
-            && readme.contains("- Lab 2B: `raft/src/log.rs`\n"),
-        "{readme}"
-    );
+    assert!(readme.contains("cargo test -p raft lab2a_01      # fails as expected"), "{readme}");
+    assert!(readme.contains("- Lab 2B: `raft/src/log.rs`\n"), "{readme}");
 }
 
 #[test]
@@ -132,10 +133,8 @@ fn solutions_can_be_included_part_by_part() {
     assert_eq!(text(&files, "raft/src/election.rs"), ELECTION);
     assert!(text(&files, "raft/src/log.rs").contains("not_implemented"));
     let files = generate(workspace.path(), &solved("lab2b")).expect("a good workspace");
-    assert_eq!(
-        (text(&files, "raft/src/log.rs"), text(&files, "raft/src/lib.rs")),
-        (LOG.to_owned(), format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\n"))
-    );
+    assert_eq!(text(&files, "raft/src/log.rs"), LOG);
+    assert_eq!(text(&files, "raft/src/lib.rs"), format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\n"));
     let unknown =
         generate(workspace.path(), &solved("lab9")).expect_err("the part does not exist").to_string();
     assert_eq!(unknown, "unknown part `lab9`; known parts: lab2a, lab2b");
@@ -169,8 +168,7 @@ fn later_parts_have_stubs_but_no_tests() {
     assert!(files.contains_key("raft/tests/labs/scripts/first.script"));
     assert!(
         !files.contains_key("raft/tests/labs/scripts/second.script"),
-        "a later part's script is \
-        included"
+        "a later part's script is included"
     );
     let later = text(&files, "raft/tests/labs/lab2b.rs");
     assert!(later.contains("A newer starter adds") && later.contains("Vec::new()"), "{later}");
@@ -188,29 +186,26 @@ fn later_parts_have_stubs_but_no_tests() {
         let text = text(&files, path);
         assert!(!text.contains("raft/src/log.rs"), "{path}: {text}");
     }
-    let both = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
-    let refused =
-        generate(workspace.path(), &both).expect_err("this solution cannot be included").to_string();
-    assert_eq!(
-        refused,
-        "cannot include the solution to lab2b, because only the parts up to lab2a are \
-        included"
-    );
+    let too_many = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
+    let error =
+        generate(workspace.path(), &too_many).expect_err("this solution cannot be included").to_string();
+    let expected = "cannot include the solution to lab2b, because only the parts up to lab2a are included";
+    assert_eq!(error, expected);
 }
 
 /// Each level has different instructions, and each protects the student's files.
 #[test]
 fn assistants_must_not_edit_students_files() {
     let workspace = workspace(&[]);
-    let asked = [Assistants::Question, Assistants::Explain, Assistants::Review].map(|assistants| {
+    let texts = [Assistants::Question, Assistants::Explain, Assistants::Review].map(|assistants| {
         let handout = Handout { assistants, ..Handout::default() };
         text(&generate(workspace.path(), &handout).expect("a good workspace"), "AGENTS.md")
     });
-    for text in &asked {
+    for text in &texts {
         assert!(text.contains("- Lab 2A: `raft/src/election.rs`\n- Lab 2B: `raft/src/log.rs`\n"), "{text}");
         assert!(!text.contains("@FILES@") && !text.contains("@ASKED@"), "{text}");
     }
-    assert!(asked[0] != asked[1] && asked[1] != asked[2] && asked[0] != asked[2]);
+    assert!(texts[0] != texts[1] && texts[1] != texts[2] && texts[0] != texts[2]);
 }
 
 /// Leaked solution or mutant code is detected in any file.
@@ -231,15 +226,15 @@ fn leaks_are_found() {
         ),
         ("raft/src/notes.rs", &format!("//! Notes.\n\n/*\n{line}\n*/\n")),
     ]);
-    let all = files::read_workspace(workspace.path()).expect("the files are readable");
-    let out = generate(workspace.path(), &Handout::default()).expect("a good workspace");
-    let found = leaks::find(&all, &out).expect("good markers");
-    assert_eq!(found.len(), 2, "{found:?}");
+    let course = files::read_workspace(workspace.path()).expect("the files are readable");
+    let starter = generate(workspace.path(), &Handout::default()).expect("a good workspace");
+    let leaks = leaks::find(&course, &starter).expect("good markers");
+    assert_eq!(leaks.len(), 2, "{leaks:?}");
     assert!(
-        found[0].starts_with("labs/book/src/start.md:3: contains a line from grading/mutants/01.toml: "),
-        "{found:?}"
+        leaks[0].starts_with("labs/book/src/start.md:3: contains a line from grading/mutants/01.toml: "),
+        "{leaks:?}"
     );
-    assert!(found[1].starts_with("raft/src/notes.rs:4: contains a line from "), "{found:?}");
+    assert!(leaks[1].starts_with("raft/src/notes.rs:4: contains a line from "), "{leaks:?}");
 }
 
 /// Each invalid change to the workspace, and its error message.
@@ -272,13 +267,11 @@ fn invalid_markers_and_lists_are_rejected() {
             "raft/src/log.rs:1: invalid marker; expected `// region lab2a: What the student has to write.`",
         ),
     ];
-    for (path, changed, sentence) in cases {
+    for (path, changed, message) in cases {
         let workspace = workspace(&[(path, changed)]);
-        assert_eq!(invalid_markers(workspace.path()).expect("the workspace is readable"), [sentence]);
-        assert_eq!(
-            generate(workspace.path(), &Handout::default()).expect_err("a marker is invalid").to_string(),
-            sentence
-        );
+        assert_eq!(invalid_markers(workspace.path()).expect("the workspace is readable"), [message]);
+        let error = generate(workspace.path(), &Handout::default()).expect_err("a marker is invalid");
+        assert_eq!(error.to_string(), message);
     }
 }
 
@@ -288,8 +281,8 @@ fn the_list_of_files_is_checked() {
     let twice = parse("[[part]]\nlab = \"lab2a\"\nfiles = []\n[[part]]\nlab = \"lab2a\"\nfiles = []\n");
     assert_eq!(twice, "labs/student-files.toml: duplicate part lab2a: use one table per part");
     for path in ["../secret.rs", "/etc/passwd", "raft\\\\src\\\\x.rs"] {
-        let said = parse(&format!("[[part]]\nlab = \"lab2a\"\nfiles = [\"{path}\"]\n"));
-        assert!(said.ends_with("with `/` as the separator"), "{said}");
+        let message = parse(&format!("[[part]]\nlab = \"lab2a\"\nfiles = [\"{path}\"]\n"));
+        assert!(message.ends_with("with `/` as the separator"), "{message}");
     }
     assert!(parse("[[part]]\nlabs = \"lab2a\"\n").starts_with("labs/student-files.toml: TOML parse error"));
 }
@@ -313,8 +306,7 @@ fn links_to_pages_that_students_lack_become_text() {
 
 #[test]
 fn the_readme_names_the_package_of_tests_in_a_subfolder() {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
+    let root = course_root();
     let files = generate(root, &solved("lab5")).expect("the course is valid");
     assert!(text(&files, "README.md").contains("cargo test -p kvserver lab6a_01"));
     assert!(text(&files, labs::student_files::PROVIDED).ends_with("lab4b\nlab5\n"));
@@ -323,16 +315,14 @@ fn the_readme_names_the_package_of_tests_in_a_subfolder() {
 /// Checks the course's own markers and list.
 #[test]
 fn this_workspace_is_valid() {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
+    let root = course_root();
     assert_eq!(invalid_markers(root).expect("the workspace is readable"), [""; 0]);
 }
 
 /// Students who design the Raft core themselves get its interface, and no mention of the guided functions.
 #[test]
 fn the_open_style_has_only_the_interface() {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
+    let root = course_root();
     let guided = generate(root, &Handout::default()).expect("a good workspace");
     let open = Handout { style: Style::Open, ..Handout::default() };
     let files = generate(root, &open).expect("the open style finds what it replaces");
@@ -341,46 +331,34 @@ fn the_open_style_has_only_the_interface() {
     assert_eq!(list.files().into_iter().filter(is_core).collect::<Vec<_>>(), [OWN_CORE]);
     assert!(list.files().iter().all(|file| files.contains_key(*file)));
     // Both servers provide everything that the kit calls.
-    let offered = |files: &Files, path: &str| {
-        signatures::interface(&text(files, path)).expect(
-            "the file is \
-        valid Rust",
-        )
+    let interface = |files: &Files, path: &str| {
+        signatures::interface(&text(files, path)).expect("the file is valid Rust")
     };
-    let core = offered(&files, OWN_CORE);
-    assert_eq!(signatures::missing(&core, &offered(&guided, "raft/src/core/guided.rs")), [""; 0]);
+    let core = interface(&files, OWN_CORE);
+    assert_eq!(signatures::missing(&core, &interface(&guided, "raft/src/core/guided.rs")), [""; 0]);
     let course = StudentFiles::load(root).expect("the list is readable");
     let course = course.files().into_iter().filter(is_core);
-    let functions = course.flat_map(|path| {
-        regions::find(&text(&guided, path)).expect(
-            "the markers are \
-        valid",
-        )
-    });
+    let functions =
+        course.flat_map(|path| regions::find(&text(&guided, path)).expect("the markers are valid"));
     let functions: Vec<String> =
         functions.map(|region| region.function).filter(|name| name.contains('_')).collect();
     assert!(functions.len() > 40, "{functions:?}");
-    let mut told = Vec::new();
+    let mut mentions = Vec::new();
     for (path, bytes) in &files {
         let text = String::from_utf8_lossy(bytes);
-        told.extend(
-            functions
-                .iter()
-                .filter(|name| text.contains(name.as_str()))
-                .map(|name| format!("{path}: {name}")),
-        );
+        let names = functions.iter().filter(|name| text.contains(name.as_str()));
+        mentions.extend(names.map(|name| format!("{path}: {name}")));
     }
-    assert!(told.is_empty(), "{told:#?}");
+    assert!(mentions.is_empty(), "{mentions:#?}");
     let solved = Handout { solved: Some("lab2a"), ..open };
-    let refused = generate(root, &solved).expect_err("the open style has no solution").to_string();
-    assert!(refused.starts_with("cannot include a solution to lab2a in the open style"), "{refused}");
+    let error = generate(root, &solved).expect_err("the open style has no solution").to_string();
+    assert!(error.starts_with("cannot include a solution to lab2a in the open style"), "{error}");
 }
 
 /// The workflow tests the parts that `cargo labs progress --implemented` prints, so a first push must have none.
 #[test]
 fn the_workflow_tests_only_implemented_parts() {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
+    let root = course_root();
     let implemented = |files: &Files| {
         let folder = tempfile::tempdir().expect("a temporary directory");
         files::write(files, folder.path()).expect("the folder is writable");

@@ -59,17 +59,17 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
 
 /// Runs a check, and prints its result and duration.
 fn report(check: impl FnOnce() -> Result<String, CliError>) -> Result<(), CliError> {
-    let began = Instant::now();
-    let proved = check()?;
-    println!("{proved} ({:.0} s)", began.elapsed().as_secs_f64());
+    let start = Instant::now();
+    let summary = check()?;
+    println!("{summary} ({:.0} s)", start.elapsed().as_secs_f64());
     Ok(())
 }
 
 /// Checks that a starter contains no secrets, and returns its files.
 fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliError> {
-    let all = files::read_workspace(&course.root)?;
+    let course_files = files::read_workspace(&course.root)?;
     let starter = generate(&course.root, handout).map_err(CliError::usage)?;
-    let leaks = leaks::find(&all, &starter).map_err(CliError::usage)?;
+    let leaks = leaks::find(&course_files, &starter).map_err(CliError::usage)?;
     if leaks.is_empty() {
         return Ok(starter);
     }
@@ -78,18 +78,19 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 
 /// Checks the files: they contain no secrets, and students' files match the kit.
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
-    let all = files::read_workspace(&course.root)?;
+    let course_files = files::read_workspace(&course.root)?;
     let starter = check_leaks(course, &Handout::default())?;
-    let offered = |files: &Files, path: &str| {
+    let interface = |files: &Files, path: &str| {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         signatures::interface(&text).with_context(|| format!("{path} is not valid Rust"))
     };
     let mut count = 0;
     for path in list.files() {
-        let (reference, stubs) = (offered(&all, path)?, offered(&starter, path)?);
-        let mut differ = signatures::missing(&reference, &stubs);
-        differ.extend(signatures::missing(&stubs, &reference));
-        if let Some(first) = differ.first() {
+        let reference = interface(&course_files, path)?;
+        let stubs = interface(&starter, path)?;
+        let mut mismatches = signatures::missing(&reference, &stubs);
+        mismatches.extend(signatures::missing(&stubs, &reference));
+        if let Some(first) = mismatches.first() {
             return Err(CliError::failed(format!(
                 "the starter's {path} has a different interface from the reference's: {first}"
             )));
@@ -131,25 +132,25 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
         serde_json::from_slice(&output.stdout).context("cargo cannot read the starter")?;
     let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
     let name = |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
-    let is_students = |package: &&serde_json::Value| {
+    let has_student_files = |package: &&serde_json::Value| {
         let manifest = Path::new(package["manifest_path"].as_str().unwrap_or_default());
         let folder = manifest.parent().and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
         folder.is_some_and(|folder| {
             list.files().iter().any(|file| Path::new(file).starts_with(folder.join("src")))
         })
     };
-    let students: BTreeSet<String> = packages.iter().filter(is_students).map(name).collect();
-    let mut reached = students.clone();
+    let student_packages: BTreeSet<String> = packages.iter().filter(has_student_files).map(name).collect();
+    let mut affected = student_packages.clone();
     loop {
-        let stands_on = |package: &&serde_json::Value| {
+        let is_dependent = |package: &&serde_json::Value| {
             let mut dependencies = package["dependencies"].as_array().into_iter().flatten();
-            dependencies.any(|dependency| reached.contains(&name(dependency)))
+            dependencies.any(|dependency| affected.contains(&name(dependency)))
         };
-        let more: Vec<String> = packages.iter().filter(stands_on).map(name).collect();
-        let before = reached.len();
-        reached.extend(more);
-        if reached.len() == before {
-            return Ok(reached.difference(&students).cloned().collect());
+        let dependents: Vec<String> = packages.iter().filter(is_dependent).map(name).collect();
+        let before = affected.len();
+        affected.extend(dependents);
+        if affected.len() == before {
+            return Ok(affected.difference(&student_packages).cloned().collect());
         }
     }
 }
@@ -161,8 +162,8 @@ fn check_compiles(tree: &Tree<'_>, unaffected: &[String]) -> Result<(), CliError
     format.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
     let output = format.output().map_err(targets::cargo_spawn_error)?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stdout);
-        return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{said}")));
+        let diff = String::from_utf8_lossy(&output.stdout);
+        return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{diff}")));
     }
     run_without_warnings(tree, tree.clippy_command(unaffected))
 }
@@ -171,21 +172,20 @@ fn check_compiles(tree: &Tree<'_>, unaffected: &[String]) -> Result<(), CliError
 fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), CliError> {
     let output = command.output().map_err(targets::cargo_spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
-    let mut said: Vec<String> = messages.lines().filter_map(warning_or_error).collect();
-    let of_cargo = String::from_utf8_lossy(&output.stderr);
-    said.extend(
-        of_cargo.lines().filter(|line| line.starts_with("warning: ")).map(|line| format!("{line}\n")),
-    );
-    if output.status.success() && said.is_empty() {
+    let mut problems: Vec<String> = messages.lines().filter_map(warning_or_error).collect();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let warnings = stderr.lines().filter(|line| line.starts_with("warning: "));
+    problems.extend(warnings.map(|line| format!("{line}\n")));
+    if output.status.success() && problems.is_empty() {
         return Ok(());
     }
-    if said.is_empty() {
-        said.push(String::from_utf8_lossy(&output.stderr).into_owned());
+    if problems.is_empty() {
+        problems.push(String::from_utf8_lossy(&output.stderr).into_owned());
     }
     Err(CliError::failed(format!(
         "the starter in {} has warnings or errors:\n{}",
         tree.workspace().root.display(),
-        said.join("")
+        problems.join("")
     )))
 }
 
@@ -193,8 +193,8 @@ fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), Cli
 fn warning_or_error(line: &str) -> Option<String> {
     let message: serde_json::Value = serde_json::from_str(line).ok()?;
     let level = message["message"]["level"].as_str()?;
-    let counts = level == "warning" || level.starts_with("error");
-    message["message"]["rendered"].as_str().filter(|_| counts).map(str::to_owned)
+    let is_reported = level == "warning" || level.starts_with("error");
+    message["message"]["rendered"].as_str().filter(|_| is_reported).map(str::to_owned)
 }
 
 /// Checks the scenarios' results with these parts solved and the others unsolved.
@@ -208,13 +208,12 @@ fn check_scenarios(
         check_no_free_points(program, unsolved, next)?;
     }
     let Some(last) = solved.last() else {
-        let counts: Result<Vec<String>, CliError> = unsolved
-            .iter()
-            .map(|part| {
-                Ok(format!("{} of {}", all_fail_in_one_line(program, "the stubs", unsolved, part)?, part.lab))
-            })
-            .collect();
-        let counts = counts?.join(", ");
+        let mut counts = Vec::new();
+        for part in unsolved {
+            let count = all_fail_in_one_line(program, "the stubs", unsolved, part)?;
+            counts.push(format!("{count} of {}", part.lab));
+        }
+        let counts = counts.join(", ");
         return Ok(format!("stubs: scored scenarios fail with the line `not implemented: …`: {counts}"));
     };
     // Earlier parts passed while this one consisted of stubs, so they never call it and need not run again.
@@ -233,16 +232,17 @@ fn check_scenarios(
 /// Fails if a part's functions earn points without doing anything.
 fn check_no_free_points(program: &Program, unsolved: &[Part], part: &Part) -> Result<(), CliError> {
     let lab = &part.lab;
-    let results = program.run(unsolved, Unsolved::DoNothing, 1, |one| one.part == *lab && one.points > 0)?;
+    let results = program
+        .run(unsolved, Unsolved::DoNothing, 1, |scenario| scenario.part == *lab && scenario.points > 0)?;
     let passed = results.iter().filter(|line| line.verdict == RunVerdict::Pass);
-    let earned: Vec<&str> = passed.map(|line| line.scenario.as_str()).collect();
-    if earned.is_empty() {
+    let free_scenarios: Vec<&str> = passed.map(|line| line.scenario.as_str()).collect();
+    if free_scenarios.is_empty() {
         return Ok(());
     }
     Err(CliError::failed(format!(
         "no-op implementations of the {lab} functions earn points for {}; make those scenarios stricter, or set \
          their points to 0",
-        earned.join(", ")
+        free_scenarios.join(", ")
     )))
 }
 
@@ -254,15 +254,16 @@ fn all_fail_in_one_line(
     unsolved: &[Part],
     part: &Part,
 ) -> Result<usize, CliError> {
-    let lines = program.run(unsolved, Unsolved::Stubs, 1, |one| one.part == part.lab && one.points > 0)?;
+    let lines = program
+        .run(unsolved, Unsolved::Stubs, 1, |scenario| scenario.part == part.lab && scenario.points > 0)?;
     for line in &lines {
         let report = line.report.as_deref().unwrap_or_default();
         let is_one_line = report.starts_with("not implemented: ") && report.lines().count() == 1;
         if line.verdict == RunVerdict::Pass || !is_one_line {
-            let said = if line.verdict == RunVerdict::Pass { "it passes" } else { report };
+            let result = if line.verdict == RunVerdict::Pass { "it passes" } else { report };
             return Err(CliError::failed(format!(
                 "with {tree} only, {} must fail with the line `not implemented: …`, but its result \
-                 is:\n\n{said}",
+                 is:\n\n{result}",
                 line.scenario
             )));
         }
@@ -278,7 +279,7 @@ fn all_pass(
     seeds: u64,
 ) -> Result<(usize, usize), CliError> {
     let is_solved = |lab: &str| solved.iter().any(|part| part.lab == lab);
-    let lines = program.run(unsolved, Unsolved::Stubs, seeds, |one| is_solved(&one.part))?;
+    let lines = program.run(unsolved, Unsolved::Stubs, seeds, |scenario| is_solved(&scenario.part))?;
     if let Some(line) = lines.iter().find(|line| line.verdict != RunVerdict::Pass) {
         return Err(CliError::failed(format!(
             "with the solution up to {} and stubs for the rest, {} with seed {} fails:\n\n{}",

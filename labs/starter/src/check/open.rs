@@ -31,16 +31,16 @@ pub(super) fn check(
     })?;
     report(|| {
         let program = Program::build(tree)?;
-        let of_lab_2 = list.parts.iter().filter(|part| part.lab.starts_with("lab2"));
-        let counts = of_lab_2.map(|part| all_fail_in_one_line(&program, "an empty core", &[], part));
+        let lab2_parts = list.parts.iter().filter(|part| part.lab.starts_with("lab2"));
+        let counts = lab2_parts.map(|part| all_fail_in_one_line(&program, "an empty core", &[], part));
         let count: usize = counts.sum::<Result<usize, CliError>>()?;
         Ok(format!("an empty core: all {count} scored lab 2 scenarios fail with a one-line message"))
     })?;
     report(|| {
-        let all = files::read_workspace(&course.root)?;
+        let course_files = files::read_workspace(&course.root)?;
         let others = list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
         let mut solution = files::read(&course.root, others)?;
-        solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&all).into_bytes());
+        solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&course_files).into_bytes());
         files::write(&solution, &tree.workspace().root)?;
         let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
         Ok(format!("a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"))
@@ -54,12 +54,12 @@ fn merge_into_one_file(course: &Files) -> String {
     let mut file = String::new();
     for line in server.lines().filter(|line| !line.starts_with("#[path = ")) {
         let module = line.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';'));
-        let inside = module.and_then(|name| {
-            let places = [format!("{CORE_DIR}{name}.rs"), format!("{CORE_DIR}{SERVER}/{name}.rs")];
-            places.iter().find_map(|place| text(place))
+        let contents = module.and_then(|name| {
+            let paths = [format!("{CORE_DIR}{name}.rs"), format!("{CORE_DIR}{SERVER}/{name}.rs")];
+            paths.iter().find_map(|path| text(path))
         });
-        match (module, inside) {
-            (Some(name), Some(inside)) => file.push_str(&format!("mod {name} {{\n{inside}}}\n")),
+        match (module, contents) {
+            (Some(name), Some(contents)) => file.push_str(&format!("mod {name} {{\n{contents}}}\n")),
             _ => file.push_str(&format!("{line}\n")),
         }
     }

@@ -42,7 +42,8 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
         Some(output) if output.starts_with("Result<") => format!("return Ok({ZEROS})"),
         Some(_) => format!("return {ZEROS}"),
     };
-    let (lab, stub) = (&region.lab, regions::stub(region));
+    let lab = &region.lab;
+    let stub = regions::stub(region);
     // The environment is only read once, because some of these functions are called a million times per second.
     format!(
         r#"{{
@@ -64,9 +65,9 @@ impl Program {
         command.stderr(Stdio::piped());
         let output = command.output().map_err(targets::cargo_spawn_error)?;
         if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
+            let stderr = String::from_utf8_lossy(&output.stderr);
             return Err(CliError::failed(format!(
-                "the test program for all parts does not compile:\n{said}"
+                "the test program for all parts does not compile:\n{stderr}"
             )));
         }
         run::list_suites(targets::binaries(&String::from_utf8_lossy(&output.stdout))).map(Program)
@@ -78,19 +79,19 @@ impl Program {
         unsolved: &[Part],
         mode: Unsolved,
         seeds: u64,
-        is_wanted: impl Fn(&Listed) -> bool,
+        is_selected: impl Fn(&Listed) -> bool,
     ) -> Result<Vec<RunLine>, CliError> {
         let variable = if mode == Unsolved::Stubs { STUBS } else { NOTHING };
         let parts: Vec<&str> = unsolved.iter().map(|part| part.lab.as_str()).collect();
         let mut results = Vec::new();
         for Suite { binary, scenarios } in &self.0 {
-            let wanted = scenarios.iter().filter(|one| is_wanted(one));
-            let names: Vec<String> = wanted.map(|one| one.name.clone()).collect();
+            let selected = scenarios.iter().filter(|scenario| is_selected(scenario));
+            let names: Vec<String> = selected.map(|scenario| scenario.name.clone()).collect();
             if names.is_empty() {
                 continue;
             }
-            let (seeds, jobs) = (Seeds::UpTo(seeds), run::default_jobs());
-            let request = Request { names, seeds, jobs, traces: Traces::Never };
+            let jobs = run::default_jobs();
+            let request = Request { names, seeds: Seeds::UpTo(seeds), jobs, traces: Traces::Never };
             // Stub backtraces are not needed.
             let binary =
                 binary.with_variable("RUST_BACKTRACE", "0").with_variable(variable, &parts.join(","));

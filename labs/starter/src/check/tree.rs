@@ -19,19 +19,19 @@ const OPT_LEVEL: &str = "opt-level=0";
 #[derive(Debug)]
 pub(super) struct Tree<'a> {
     course: &'a Workspace,
-    all: Files,
+    course_files: Files,
     list: &'a StudentFiles,
     workspace: Workspace,
-    own: ModifiedPackages,
+    modified: ModifiedPackages,
 }
 
 impl<'a> Tree<'a> {
     /// Returns an empty directory, or the one left by an earlier command.
     pub(super) fn open(course: &'a Workspace, list: &'a StudentFiles) -> Result<Tree<'a>, CliError> {
-        let all = files::read_workspace(&course.root)?;
+        let course_files = files::read_workspace(&course.root)?;
         let root = sharing::copy_directory(&course.root, "starter")?;
         let workspace = Workspace { root, target_directory: Some(targets::directory(&course.root)) };
-        Ok(Tree { course, all, list, workspace, own: ModifiedPackages::default() })
+        Ok(Tree { course, course_files, list, workspace, modified: ModifiedPackages::default() })
     }
 
     /// Writes the starter to the directory.
@@ -39,7 +39,7 @@ impl<'a> Tree<'a> {
         let mut files = generate(&self.course.root, handout).map_err(CliError::usage)?;
         // The harness includes the list of students' files as a string. With a different list in each starter, the
         // harness and everything that depends on it would be rebuilt.
-        let list = self.all.get_key_value(student_files::PATH);
+        let list = self.course_files.get_key_value(student_files::PATH);
         files.extend(list.map(|(path, bytes)| (path.clone(), bytes.clone())));
         self.write_files(&files)
     }
@@ -47,10 +47,11 @@ impl<'a> Tree<'a> {
     /// Replaces the directory's contents with these files.
     pub(super) fn write_files(&mut self, files: &Files) -> Result<(), CliError> {
         mirror(files, &self.workspace.root)?;
-        let differ = sharing::differing_files(files, &self.all);
-        let differ = differ.into_iter().chain(self.list.files());
-        self.own = ModifiedPackages::containing(files, differ, DEBUG_LEVEL)?.with_setting(OPT_LEVEL);
-        self.own.copy_mtimes(files, &self.course.root, &self.workspace.root).map_err(CliError::failed)
+        let changed_paths = sharing::differing_files(files, &self.course_files);
+        let changed_paths = changed_paths.into_iter().chain(self.list.files());
+        self.modified =
+            ModifiedPackages::containing(files, changed_paths, DEBUG_LEVEL)?.with_setting(OPT_LEVEL);
+        Ok(self.modified.copy_mtimes(files, &self.course.root, &self.workspace.root)?)
     }
 
     /// Returns the tree as a workspace, for commands that do not build.
@@ -60,7 +61,7 @@ impl<'a> Tree<'a> {
 
     /// Prepares a cargo command that builds.
     pub(super) fn build_command(&self, mut command: Command) -> Command {
-        command.args(self.own.arguments()).stdin(Stdio::null());
+        command.args(self.modified.arguments()).stdin(Stdio::null());
         command
     }
 
@@ -70,7 +71,7 @@ impl<'a> Tree<'a> {
         // With a smaller selection, cargo would resolve other features for dependencies and check them again.
         command.args(["clippy", "--workspace", "--all-targets", "--message-format=json-diagnostic-short"]);
         command.args(excluded.iter().flat_map(|package| ["--exclude", package]));
-        command.args(self.own.clone().for_repeated_checks().arguments()).stdin(Stdio::null());
+        command.args(self.modified.clone().for_repeated_checks().arguments()).stdin(Stdio::null());
         // With the same arguments as in the course's own checks, clippy reuses its results for unchanged packages.
         command.args(["--", "-D", "warnings"]);
         command
