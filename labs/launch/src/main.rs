@@ -19,7 +19,7 @@ const MOVED_TO_KIT: [&str; 8] =
 fn main() -> ExitCode {
     let mut arguments = env::args_os().skip(1).peekable();
     let package = arguments.next().unwrap_or_default();
-    let is_of_kit = arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
+    let is_kit_command = arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
     // `cargo labs chaos` is a separate binary, because compiling the real-server code would slow down every student's
     // first build.
     let is_chaos = package == "labs" && arguments.next_if(|first| first == "chaos").is_some();
@@ -27,28 +27,28 @@ fn main() -> ExitCode {
     let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
     let is_hunt = package == "labs" && arguments.next_if(|first| first == "hunt").is_some();
     let cluster: &[&str] = &["kvserver", "kv"];
-    let (program, others) = match package.to_str() {
-        _ if is_lesson => ("lesson", &["kvserver-lesson", "kvserver"][..]),
-        Some("grading") => ("kit", &[][..]),
-        Some("grader") if is_of_kit => ("kit", &[][..]),
-        Some("grader") => ("grade", &[][..]),
+    let (program, others): (&str, &[&str]) = match package.to_str() {
+        _ if is_lesson => ("lesson", &["kvserver-lesson", "kvserver"]),
+        Some("grading") => ("kit", &[]),
+        Some("grader") if is_kit_command => ("kit", &[]),
+        Some("grader") => ("grade", &[]),
         // These commands are used together.
         Some("raftlab-kvserver") => ("kvserver", cluster),
         Some("raftlab-kv") => ("kv", cluster),
-        Some("tracecheck") => ("tracecheck", &[][..]),
-        _ if is_chaos => ("chaos", &["kvserver"][..]),
-        _ if is_quiz => ("quiz", &[][..]),
-        _ if is_hunt => ("hunt", &[][..]),
+        Some("tracecheck") => ("tracecheck", &[]),
+        _ if is_chaos => ("chaos", &["kvserver"]),
+        _ if is_quiz => ("quiz", &[]),
+        _ if is_hunt => ("hunt", &[]),
         // The debugger shows a run with `tracecheck view`.
-        _ if arguments.peek().is_some_and(|first| first == "step") => ("labs", &["tracecheck"][..]),
-        _ => ("labs", &[][..]),
+        _ if arguments.peek().is_some_and(|first| first == "step") => ("labs", &["tracecheck"]),
+        _ => ("labs", &[]),
     };
     match build(program, others)
-        .and_then(|built| if built { run(program, arguments) } else { Ok(ExitCode::from(101)) })
+        .and_then(|is_built| if is_built { run(program, arguments) } else { Ok(ExitCode::from(101)) })
     {
         Ok(code) => code,
-        Err(why) => {
-            eprintln!("error: cannot build and start {program}: {why}");
+        Err(error) => {
+            eprintln!("error: cannot build and start {program}: {error}");
             ExitCode::FAILURE
         }
     }
@@ -79,8 +79,8 @@ fn build(program: &str, others: &[&str]) -> io::Result<bool> {
         }
     }
     let mut child = cargo.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    let said = BufReader::new(child.stderr.take().expect("stderr is piped"));
-    for line in said.split(b'\n') {
+    let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
+    for line in stderr.split(b'\n') {
         let line = line?;
         // The only line that cargo prints if everything is up to date.
         if !String::from_utf8_lossy(&line).contains("Finished") {

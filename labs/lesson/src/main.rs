@@ -35,8 +35,8 @@ fn main() -> ExitCode {
     match run(&Arguments::parse()) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
-        Err(why) => {
-            eprintln!("error: {why:#}");
+        Err(error) => {
+            eprintln!("error: {error:#}");
             ExitCode::from(2)
         }
     }
@@ -48,15 +48,15 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         LessonName::NoJoint => Lesson::NoJoint,
         LessonName::EarlyVote => Lesson::EarlyVote,
     };
-    let own = env::current_exe()?;
+    let executable = env::current_exe()?;
     let out = match &arguments.out {
         Some(out) if out.exists() => {
             bail!("{} already exists; choose a new directory with --out", out.display());
         }
         Some(out) => out.clone(),
         None => {
-            let out =
-                own.parent().and_then(Path::parent).unwrap_or(Path::new("target")).join("raftlab/lesson");
+            let target = executable.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
+            let out = target.join("raftlab/lesson");
             if out.exists() {
                 fs::remove_dir_all(&out).with_context(|| format!("cannot delete {}", out.display()))?;
             }
@@ -65,24 +65,24 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     };
     let play = |program: &str, cluster: &str| {
         println!("\n== {cluster}");
-        let began = Instant::now();
-        let mut tell = |what: &str| println!("{:>5.1} s  {what}.", began.elapsed().as_secs_f64());
-        let outcome =
-            run_lesson(lesson, &own.with_file_name(program), cluster, &out.join(cluster), &mut tell)
-                .map_err(anyhow::Error::msg)?;
+        let start = Instant::now();
+        let mut print_step = |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
+        let program = executable.with_file_name(program);
+        let outcome = run_lesson(lesson, &program, cluster, &out.join(cluster), &mut print_step)
+            .map_err(anyhow::Error::msg)?;
         print(&outcome);
         anyhow::Ok(outcome)
     };
-    let wrong = play("kvserver-lesson", lesson.mode())?;
-    let right = play("kvserver", "safe")?;
+    let faulty = play("kvserver-lesson", lesson.mode())?;
+    let safe = play("kvserver", "safe")?;
     println!("\nTraces, logs and disks: {}", out.display());
-    Ok(!wrong.kept && !wrong.broken.is_empty() && right.kept && right.broken.is_empty())
+    Ok(!faulty.kept && !faulty.broken.is_empty() && safe.kept && safe.broken.is_empty())
 }
 
 fn print(outcome: &Outcome) {
     println!("\n{}", if outcome.kept { "Nothing was lost." } else { "An acknowledged write was LOST." });
-    for (sentence, proof) in &outcome.broken {
-        println!("\nBROKEN  {sentence}");
+    for (message, proof) in &outcome.broken {
+        println!("\nBROKEN  {message}");
         proof.lines().for_each(|line| println!("        {line}"));
     }
     if outcome.broken.is_empty() {

@@ -27,29 +27,29 @@ fn lesson_binary() -> PathBuf {
 }
 
 /// Returns the command for a single server with this data directory.
-fn server(program: &Path, what: &str, cluster: &str, address: &str, folder: &TempDir) -> Command {
+fn server(program: &Path, subcommand: &str, cluster: &str, address: &str, folder: &TempDir) -> Command {
     let mut command = command(program);
-    command.args([what, "--id=s1", "--api-listen=off", "--cluster-name", cluster]);
+    command.args([subcommand, "--id=s1", "--api-listen=off", "--cluster-name", cluster]);
     command.arg(format!("--cluster-nodes=s1={address}")).arg("--storage-data").arg(folder.path());
     command.stdin(Stdio::null());
     command
 }
 
-/// Checks that the command fails with a single line that contains `why`.
-fn assert_fails_with(command: &mut Command, why: &str) {
+/// Checks that the command fails with a single line that contains `expected`.
+fn assert_fails_with(command: &mut Command, expected: &str) {
     let Output { status, stderr, .. } = command.output().expect("the program starts");
-    let said = String::from_utf8_lossy(&stderr);
-    assert!(!status.success() && said.contains(why), "{status}: {said}");
-    assert_eq!(said.trim().lines().count(), 1, "expected a single line: {said}");
+    let message = String::from_utf8_lossy(&stderr);
+    assert!(!status.success() && message.contains(expected), "{status}: {message}");
+    assert_eq!(message.trim().lines().count(), 1, "expected a single line: {message}");
 }
 
 /// Starts a server and waits until it has created its data directory.
 fn start(program: &Path, cluster: &str, address: &str, folder: &TempDir) -> Process {
-    let says = tempfile::tempfile().expect("a file");
-    let process = Process::start(&mut server(program, "run", cluster, address, folder), says);
-    let since = Instant::now();
+    let log = tempfile::tempfile().expect("a file");
+    let process = Process::start(&mut server(program, "run", cluster, address, folder), log);
+    let start = Instant::now();
     while !folder.path().join("s1/members").exists() {
-        assert!(since.elapsed() < Duration::from_secs(60), "the server does not start");
+        assert!(start.elapsed() < Duration::from_secs(60), "the server does not start");
         thread::sleep(Duration::from_millis(20));
     }
     process.expect("the program starts")
@@ -59,44 +59,45 @@ fn start(program: &Path, cluster: &str, address: &str, folder: &TempDir) -> Proc
 fn data_directories_cannot_switch_between_lessons_and_normal_use() {
     let address = free_addresses(1).expect("a port")[0].to_string();
     let folder = || TempDir::new().expect("a folder");
-    let (taught, kept) = (folder(), folder());
-    drop(start(&lesson_binary(), LESSON, &address, &taught));
-    drop(start(&normal_binary(), "kv", &address, &kept));
+    let lesson_data = folder();
+    let normal_data = folder();
+    drop(start(&lesson_binary(), LESSON, &address, &lesson_data));
+    drop(start(&normal_binary(), "kv", &address, &normal_data));
 
-    let run = |program: &Path, what, cluster, folder| server(program, what, cluster, &address, folder);
-    assert_fails_with(
-        &mut run(&normal_binary(), "run", "kv", &taught),
-        "belongs to the cluster \"unsafe-no-joint\"",
-    );
-    assert_fails_with(
-        &mut run(&normal_binary(), "run", LESSON, &taught),
-        "is for teaching and deliberately loses data",
-    );
-    assert_fails_with(run(&normal_binary(), "recover", LESSON, &taught).arg("--yes"), "is for teaching");
-    assert_fails_with(
-        &mut run(&lesson_binary(), "run", "unsafe-early-vote", &taught),
-        "belongs to the cluster",
-    );
-    assert_fails_with(&mut run(&lesson_binary(), "run", LESSON, &kept), "belongs to the cluster \"kv\"");
-    assert_fails_with(&mut run(&lesson_binary(), "run", "kv", &kept), "Choose a name that starts with");
-    assert_fails_with(run(&lesson_binary(), "recover", "kv", &kept).arg("--yes"), "is for teaching");
+    let normal = normal_binary();
+    let lesson = lesson_binary();
+    for (program, subcommand, cluster, folder, message) in [
+        (&normal, "run", "kv", &lesson_data, "belongs to the cluster \"unsafe-no-joint\""),
+        (&normal, "run", LESSON, &lesson_data, "is for teaching and deliberately loses data"),
+        (&normal, "recover", LESSON, &lesson_data, "is for teaching"),
+        (&lesson, "run", "unsafe-early-vote", &lesson_data, "belongs to the cluster"),
+        (&lesson, "run", LESSON, &normal_data, "belongs to the cluster \"kv\""),
+        (&lesson, "run", "kv", &normal_data, "Choose a name that starts with"),
+        (&lesson, "recover", "kv", &normal_data, "is for teaching"),
+    ] {
+        let mut command = server(program, subcommand, cluster, &address, folder);
+        assert_fails_with(command.args((subcommand == "recover").then_some("--yes")), message);
+    }
     // The data directory is unchanged.
-    drop(start(&normal_binary(), "kv", &address, &kept));
+    drop(start(&normal_binary(), "kv", &address, &normal_data));
 }
 
 #[test]
 fn no_server_joins_a_cluster_of_the_other_kind() {
     let addresses: Vec<String> = free_addresses(4).expect("ports").iter().map(ToString::to_string).collect();
-    let refused = |(here, theirs): (PathBuf, &str), (program, own): (PathBuf, &str), at: &[String]| {
-        let (running, folder) = (TempDir::new().expect("a folder"), TempDir::new().expect("a folder"));
-        let _running = start(&here, theirs, &at[0], &running);
-        let mut newcomer = server(&program, "run", own, &at[1], &folder);
-        newcomer.arg(format!("--cluster-join={}", at[0]));
-        assert_fails_with(&mut newcomer, &format!("the caller expected cluster `{own}`"));
+    let assert_rejected = |(member, member_cluster): (PathBuf, &str),
+                           (program, own_cluster): (PathBuf, &str),
+                           addresses: &[String]| {
+        let running = TempDir::new().expect("a folder");
+        let folder = TempDir::new().expect("a folder");
+        let _running = start(&member, member_cluster, &addresses[0], &running);
+        let mut newcomer = server(&program, "run", own_cluster, &addresses[1], &folder);
+        newcomer.arg(format!("--cluster-join={}", addresses[0]));
+        assert_fails_with(&mut newcomer, &format!("the caller expected cluster `{own_cluster}`"));
     };
     // Each attempt takes ten seconds.
     thread::scope(|scope| {
-        scope.spawn(|| refused((lesson_binary(), LESSON), (normal_binary(), "kv"), &addresses[..2]));
-        scope.spawn(|| refused((normal_binary(), "kv"), (lesson_binary(), LESSON), &addresses[2..]));
+        scope.spawn(|| assert_rejected((lesson_binary(), LESSON), (normal_binary(), "kv"), &addresses[..2]));
+        scope.spawn(|| assert_rejected((normal_binary(), "kv"), (lesson_binary(), LESSON), &addresses[2..]));
     });
 }
