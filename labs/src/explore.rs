@@ -30,18 +30,19 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     let names = presets.iter().map(|preset| preset.name.clone());
-    let quick =
+    let quick_presets =
         names.filter(|name| !SLOW_PRESETS.contains(&name.as_str()) && !name.starts_with(UNSAFE_PREFIX));
-    let chosen = if arguments.bounds.is_empty() { quick.collect() } else { arguments.bounds.clone() };
+    let selected =
+        if arguments.bounds.is_empty() { quick_presets.collect() } else { arguments.bounds.clone() };
     let mut code = 0;
-    for bounds in &chosen {
-        let (explored, took) = explore(&program, bounds, arguments)?;
+    for bounds in &selected {
+        let (exploration, elapsed) = explore(&program, bounds, arguments)?;
         if arguments.format == Format::Human {
             // The description of a preset no longer applies if its numbers are overridden.
             let preset = presets.iter().find(|preset| preset.name == *bounds);
-            print!("{}", render(&explored, preset.map(|preset| preset.sentence.as_str()), took));
+            print!("{}", render(&exploration, preset.map(|preset| preset.sentence.as_str()), elapsed));
         }
-        code = match (&explored.broken, &explored.unfinished) {
+        code = match (&exploration.broken, &exploration.unfinished) {
             (Some(_), _) => 1,
             (None, Some(_)) if code == 0 => INCOMPLETE_EXIT_CODE,
             _ => code,
@@ -89,16 +90,10 @@ impl Binary {
         if let Some(out) = out {
             command.arg("--out").arg(std::path::absolute(out).unwrap_or_else(|_| out.to_owned()));
         }
-        let mut explored = None;
-        let status = self.messages(command, |message| {
-            on_message(&message);
-            match message {
-                Line::Explored(end) => explored = Some(Ok(end)),
-                Line::Refused { sentence } => explored = Some(Err(CliError::usage(sentence))),
-                _ => {}
-            }
-        })?;
-        explored.unwrap_or_else(|| Err(self.no_answer_error("finish the exploration", status)))
+        self.query(command, "finish the exploration", |line| {
+            on_message(line);
+            if let Line::Explored(result) = line { Some(result.clone()) } else { None }
+        })
     }
 }
 
@@ -108,42 +103,42 @@ fn explore(
     bounds: &str,
     arguments: &ExploreArguments,
 ) -> Result<(ExploredLine, Duration), CliError> {
-    let begun = Instant::now();
+    let start = Instant::now();
     let bar = ProgressBar::new_spinner()
         .with_style(ProgressStyle::with_template("{msg}").unwrap_or(ProgressStyle::default_spinner()));
     bar.set_message(format!("{bounds}: starting"));
     let json = arguments.format == Format::Json;
-    let explored = program.explore(bounds, arguments.digest, arguments.out.as_deref(), |line| {
+    let exploration = program.explore(bounds, arguments.digest, arguments.out.as_deref(), |line| {
         if json {
             bar.suspend(|| println!("{}", line.to_json()));
         }
         if let Line::Reached(reached) = line {
-            bar.set_message(progress(bounds, reached, begun.elapsed()));
+            bar.set_message(progress(bounds, reached, start.elapsed()));
         }
     });
     bar.finish_and_clear();
-    Ok((explored?, begun.elapsed()))
+    Ok((exploration?, start.elapsed()))
 }
 
-fn progress(bounds: &str, reached: &ExplorationProgress, took: Duration) -> String {
+fn progress(bounds: &str, progress: &ExplorationProgress, elapsed: Duration) -> String {
     format!(
         "{bounds}: {} states, {} pending, depth {}, {} states/s",
-        HumanCount(reached.states),
-        HumanCount(reached.open),
-        reached.depth,
-        HumanCount(rate(reached.states, took))
+        HumanCount(progress.states),
+        HumanCount(progress.open),
+        progress.depth,
+        HumanCount(rate(progress.states, elapsed))
     )
 }
 
-fn rate(states: u64, took: Duration) -> u64 {
-    (states as f64 / took.as_secs_f64().max(0.001)) as u64
+fn rate(states: u64, elapsed: Duration) -> u64 {
+    (states as f64 / elapsed.as_secs_f64().max(0.001)) as u64
 }
 
 /// Returns the output of `--list`.
 fn list(presets: &[PresetLine]) -> String {
     let mut out = String::new();
-    for PresetLine { name, sentence, bounds } in presets {
-        let long = if SLOW_PRESETS.contains(&name.as_str()) {
+    for PresetLine { name, sentence: description, bounds } in presets {
+        let suffix = if SLOW_PRESETS.contains(&name.as_str()) {
             "; takes minutes, runs only when requested by name"
         } else if name.starts_with(UNSAFE_PREFIX) {
             "; finds data loss, runs only when requested by name"
@@ -154,43 +149,43 @@ fn list(presets: &[PresetLine]) -> String {
         // A long name gets its own line.
         let heading =
             if name.len() < indent.len() { format!("{name:<14}") } else { format!("{name}\n{indent}") };
-        out.push_str(&format!("{}\n", paragraph(&format!("{sentence}{long}"), &heading, &indent)));
+        out.push_str(&format!("{}\n", paragraph(&format!("{description}{suffix}"), &heading, &indent)));
         out.push_str(&format!("{}\n", paragraph(bounds, &indent, &indent)));
     }
     out
 }
 
 /// Describes the result of an exploration.
-pub fn render(explored: &ExploredLine, sentence: Option<&str>, took: Duration) -> String {
-    let reached = &explored.reached;
-    let mut out = format!("{}: {}\n", explored.name, sentence.unwrap_or("custom bounds"));
-    row(&mut out, "bounds", &explored.bounds);
+pub fn render(exploration: &ExploredLine, description: Option<&str>, elapsed: Duration) -> String {
+    let progress = &exploration.reached;
+    let mut out = format!("{}: {}\n", exploration.name, description.unwrap_or("custom bounds"));
+    row(&mut out, "bounds", &exploration.bounds);
     let size = format!(
         "{} states, {} transitions, traces of up to {} actions; {} calls into the code",
-        HumanCount(reached.states),
-        HumanCount(reached.steps),
-        reached.depth,
-        HumanCount(reached.changes)
+        HumanCount(progress.states),
+        HumanCount(progress.steps),
+        progress.depth,
+        HumanCount(progress.changes)
     );
-    let (label, verdict) = match (&explored.broken, &explored.unfinished) {
+    let (label, verdict) = match (&exploration.broken, &exploration.unfinished) {
         (Some(broken), _) => ("broken", format!("{broken}.")),
-        (None, Some(why)) => ("unknown", format!("{why}.")),
+        (None, Some(reason)) => ("unknown", format!("{reason}.")),
         (None, None) => ("covered", "every state within the bounds; all properties hold.".to_owned()),
     };
     row(&mut out, label, &verdict);
-    if let Some(what) = impossible_actions(explored) {
-        row(&mut out, "left out", &what);
+    if let Some(actions) = impossible_actions(exploration) {
+        row(&mut out, "left out", &actions);
     }
     row(&mut out, "seen", &size);
-    let speed = HumanCount(rate(reached.states, took));
-    row(&mut out, "took", &format!("{:.1} s, {speed} states/s", took.as_secs_f64()));
-    if let Some((count, hash)) = &reached.observed {
+    let speed = HumanCount(rate(progress.states, elapsed));
+    row(&mut out, "took", &format!("{:.1} s, {speed} states/s", elapsed.as_secs_f64()));
+    if let Some((count, hash)) = &progress.observed {
         row(&mut out, "digest", &format!("{count} externally visible states, {hash}"));
     }
-    if let Some(script) = &explored.script {
+    if let Some(script) = &exploration.script {
         out.push_str(&format!("  script      {script}\n"));
     }
-    if let Some(report) = &explored.report {
+    if let Some(report) = &exploration.report {
         out.push_str(&format!("\n{}\n", report.trim_end()));
     }
     out.push('\n');
@@ -201,10 +196,10 @@ pub fn render(explored: &ExploredLine, sentence: Option<&str>, took: Duration) -
 const BOUNDS_NEEDING_LOG: [&str; 3] = ["proposals", "snapshots", "failures"];
 
 /// Returns the requested actions that cannot happen within these bounds.
-fn impossible_actions(explored: &ExploredLine) -> Option<String> {
-    let number = |key: &str| explored.numbers.get(key).map(|(number, _)| *number);
-    let asked: Vec<&str> =
-        BOUNDS_NEEDING_LOG.into_iter().filter(|key| number(key).is_some_and(|it| it > 0)).collect();
-    (number("log") == Some(0) && !asked.is_empty())
-        .then(|| format!("{}: these need a log; add log=1.", asked.join(", ")))
+fn impossible_actions(exploration: &ExploredLine) -> Option<String> {
+    let number = |key: &str| exploration.numbers.get(key).map(|(number, _)| *number);
+    let requested: Vec<&str> =
+        BOUNDS_NEEDING_LOG.into_iter().filter(|key| number(key).is_some_and(|value| value > 0)).collect();
+    (number("log") == Some(0) && !requested.is_empty())
+        .then(|| format!("{}: these need a log; add log=1.", requested.join(", ")))
 }

@@ -34,8 +34,8 @@ pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> anyhow::Res
         match std::fs::read(root.join(&path)) {
             Ok(bytes) => drop(files.insert(path, bytes)),
             // Git still lists deleted files until the deletion is staged.
-            Err(why) if why.kind() == std::io::ErrorKind::NotFound => {}
-            Err(why) => bail!("cannot read {path}: {why}"),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => bail!("cannot read {path}: {error}"),
         }
     }
     Ok(files)
@@ -81,11 +81,11 @@ pub fn mirror(files: &Files, directory: &Path) -> anyhow::Result<()> {
     write(files, directory)
 }
 
-fn walk(root: &Path, below: &str, paths: &mut Vec<String>) -> std::io::Result<()> {
-    for entry in std::fs::read_dir(root.join(below))? {
+fn walk(root: &Path, subdirectory: &str, paths: &mut Vec<String>) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(root.join(subdirectory))? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        let path = if below.is_empty() { name.clone() } else { format!("{below}/{name}") };
+        let path = if subdirectory.is_empty() { name.clone() } else { format!("{subdirectory}/{name}") };
         let kind = entry.file_type()?;
         if kind.is_dir() && path != "target" && path != COPIES_DIR && name != ".git" {
             walk(root, &path, paths)?;
@@ -103,7 +103,7 @@ fn walk(root: &Path, below: &str, paths: &mut Vec<String>) -> std::io::Result<()
 pub fn write(files: &Files, directory: &Path) -> anyhow::Result<()> {
     for (path, bytes) in files {
         let target = directory.join(path);
-        if std::fs::read(&target).is_ok_and(|there| there == *bytes) {
+        if std::fs::read(&target).is_ok_and(|existing| existing == *bytes) {
             continue;
         }
         let parent = target.parent().unwrap_or(directory);

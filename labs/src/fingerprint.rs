@@ -72,8 +72,11 @@ const DEPENDENCIES: [(&str, &[&str]); 1] = [("kvserver", &["kvclient/src/", "raf
 
 /// Returns the folders covered by this package's scenarios.
 pub fn tested_dirs(package: &str) -> Vec<String> {
-    let beneath = DEPENDENCIES.iter().filter(|(name, _)| *name == package).flat_map(|(_, folders)| *folders);
-    std::iter::once(format!("{package}/src/")).chain(beneath.map(|folder| (*folder).to_owned())).collect()
+    let dependencies =
+        DEPENDENCIES.iter().filter(|(name, _)| *name == package).flat_map(|(_, folders)| *folders);
+    std::iter::once(format!("{package}/src/"))
+        .chain(dependencies.map(|folder| (*folder).to_owned()))
+        .collect()
 }
 
 /// Returns the labs' packages in `files` that have scenarios, in order.
@@ -82,17 +85,17 @@ pub fn packages(files: &Files) -> Vec<String> {
     files.keys().filter_map(package).filter(|package| !package.starts_with(scenario::PROJECTS_DIR)).collect()
 }
 
-/// Returns the hash of the `wanted` files. Only `.rs`, `.script` and `.toml` files count.
-pub fn hash_files(files: &Files, wanted: impl Fn(&str) -> bool) -> anyhow::Result<String> {
+/// Returns the hash of the `is_included` files. Only `.rs`, `.script` and `.toml` files count.
+pub fn hash_files(files: &Files, is_included: impl Fn(&str) -> bool) -> anyhow::Result<String> {
     let mut hash = Xxh3::new();
-    for (path, bytes) in files.iter().filter(|(path, _)| wanted(path)) {
+    for (path, bytes) in files.iter().filter(|(path, _)| is_included(path)) {
         let text = String::from_utf8_lossy(bytes);
-        let normal = match path.rsplit_once('.').map(|(_, ending)| ending) {
+        let normalized = match path.rsplit_once('.').map(|(_, extension)| extension) {
             Some("rs") => tokens(&text).with_context(|| format!("{path} is not valid Rust"))?,
             Some("script" | "toml") => significant_lines(&text),
             _ => continue,
         };
-        for part in [path.as_bytes(), normal.as_bytes()] {
+        for part in [path.as_bytes(), normalized.as_bytes()] {
             hash.update(&(part.len() as u64).to_le_bytes());
             hash.update(part);
         }
@@ -138,24 +141,23 @@ fn write_tokens(stream: TokenStream, out: &mut String) {
 /// Returns the tokens after a doc comment, if one starts here. The compiler represents it as `#[doc = "…"]` or `#![doc
 /// = "…"]`.
 fn skip_doc_comment<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a [TokenTree]> {
-    let sign =
-        |tree: &TokenTree, sign: char| matches!(tree, TokenTree::Punct(punct) if punct.as_char() == sign);
-    if !sign(tree, '#') {
+    let is_punct = |tree: &TokenTree, character: char| matches!(tree, TokenTree::Punct(punct) if punct.as_char() == character);
+    if !is_punct(tree, '#') {
         return None;
     }
     let after = match after.split_first() {
-        Some((inner, after)) if sign(inner, '!') => after,
+        Some((inner, after)) if is_punct(inner, '!') => after,
         _ => after,
     };
     let (TokenTree::Group(group), after) = after.split_first()? else { return None };
-    let mut inside = group.stream().into_iter();
-    let doc = matches!(inside.next(), Some(TokenTree::Ident(name)) if name == "doc");
-    let text = inside.next().is_some_and(|tree| sign(&tree, '='));
-    (doc && text && group.delimiter() == Delimiter::Bracket).then_some(after)
+    let mut contents = group.stream().into_iter();
+    let is_doc = matches!(contents.next(), Some(TokenTree::Ident(name)) if name == "doc");
+    let has_value = contents.next().is_some_and(|tree| is_punct(&tree, '='));
+    (is_doc && has_value && group.delimiter() == Delimiter::Bracket).then_some(after)
 }
 
 /// Returns the text without comment lines and blank lines.
 pub fn significant_lines(text: &str) -> String {
-    let counts = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
-    text.lines().filter(counts).map(|line| format!("{}\n", line.trim_end())).collect()
+    let is_significant = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
+    text.lines().filter(is_significant).map(|line| format!("{}\n", line.trim_end())).collect()
 }

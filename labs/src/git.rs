@@ -27,20 +27,18 @@ impl Git {
     /// Sets the kit as the commit author.
     #[must_use]
     pub fn as_kit(mut self) -> Git {
-        for role in ["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"] {
-            self.environment.push((role, AUTHOR_NAME.to_owned()));
-        }
-        for role in ["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"] {
-            self.environment.push((role, AUTHOR_EMAIL.to_owned()));
-        }
+        self.environment
+            .extend(["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"].map(|name| (name, AUTHOR_NAME.into())));
+        self.environment
+            .extend(["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"].map(|name| (name, AUTHOR_EMAIL.into())));
         self
     }
 
     /// Sets the commit date, in seconds since the Unix epoch.
     #[must_use]
     pub fn with_date(mut self, seconds: u64) -> Git {
-        for role in ["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"] {
-            self.environment.push((role, format!("@{seconds} +0000")));
+        for name in ["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"] {
+            self.environment.push((name, format!("@{seconds} +0000")));
         }
         self
     }
@@ -71,13 +69,11 @@ impl Git {
         for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX"] {
             command.env_remove(name);
         }
-        command
-            .env("GIT_LITERAL_PATHSPECS", "1")
-            .envs(self.environment.iter().map(|(name, value)| (name, value)));
+        command.env("GIT_LITERAL_PATHSPECS", "1").envs(self.environment.clone());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(|why| match why.kind() {
+        let mut child = command.spawn().map_err(|error| match error.kind() {
             std::io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
-            _ => anyhow!("cannot start git: {why}"),
+            _ => anyhow!("cannot start git: {error}"),
         })?;
         let input: String = paths.iter().map(|path| format!("{path}\0")).collect();
         // Git may exit before it has read all input. Its error message then gives the reason.
@@ -86,8 +82,8 @@ impl Git {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).trim_end_matches('\n').to_owned());
         }
-        let said = String::from_utf8_lossy(&output.stderr);
-        bail!("git {} failed: {}", arguments.first().unwrap_or(&""), said.trim())
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("git {} failed: {}", arguments.first().unwrap_or(&""), stderr.trim())
     }
 
     /// Runs a git command that prints NUL-terminated paths.
@@ -95,7 +91,7 @@ impl Git {
     /// # Errors
     /// See [`Git::run`].
     pub fn paths(&self, arguments: &[&str]) -> anyhow::Result<Vec<String>> {
-        let listed = self.run(arguments)?;
-        Ok(listed.split('\0').filter(|path| !path.is_empty()).map(str::to_owned).collect())
+        let output = self.run(arguments)?;
+        Ok(output.split('\0').filter(|path| !path.is_empty()).map(str::to_owned).collect())
     }
 }

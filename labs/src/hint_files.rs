@@ -76,12 +76,12 @@ fn read<T: DeserializeOwned>(root: &Path, name: &str) -> Result<Option<T>, CliEr
     let path = format!("{FOLDER}/{name}.toml");
     let text = match tracecheck::text::read(root.join(&path)) {
         Ok(text) => text,
-        Err(why) if why.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(why) => return Err(CliError::failed(format!("cannot read {path}: {why}"))),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(CliError::failed(format!("cannot read {path}: {error}"))),
     };
     let parsed = toml_edit::de::from_str(&text);
-    parsed.map(Some).map_err(|why| {
-        let why = why.to_string().trim_end().replace('\n', " ");
-        CliError::failed(format!("invalid hints in {path}: {why}"))
+    parsed.map(Some).map_err(|error| {
+        let error = error.to_string().trim_end().replace('\n', " ");
+        CliError::failed(format!("invalid hints in {path}: {error}"))
     })
 }

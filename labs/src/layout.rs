@@ -9,21 +9,21 @@ const NO_BREAK_SPACE: char = '\u{a0}';
 /// The column where a row's text starts.
 const ROW_INDENT: usize = 14;
 
-/// Wraps the text, without a trailing newline. The first line is prefixed with `first`, the others with `below`.
-pub(crate) fn paragraph(text: &str, first: &str, below: &str) -> String {
-    wrap(text, Options::new(WIDTH).initial_indent(first).subsequent_indent(below))
+/// Wraps the text, without a trailing newline. The first line is prefixed with `first`, the others with `indent`.
+pub(crate) fn paragraph(text: &str, first: &str, indent: &str) -> String {
+    wrap(text, Options::new(WIDTH).initial_indent(first).subsequent_indent(indent))
 }
 
 fn wrap(text: &str, options: Options<'_>) -> String {
-    let mut quoted = false;
+    let mut is_quoted = false;
     let words: Vec<&str> = text.split([' ', '\n']).filter(|word| !word.is_empty()).collect();
     let words = words.join(" ");
-    let unbroken = words.chars().map(|letter| {
-        quoted ^= letter == '`';
-        if quoted && letter == ' ' { NO_BREAK_SPACE } else { letter }
+    let protected = words.chars().map(|character| {
+        is_quoted ^= character == '`';
+        if is_quoted && character == ' ' { NO_BREAK_SPACE } else { character }
     });
     let options = options.break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(&unbroken.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
+    textwrap::fill(&protected.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
 }
 
 /// Adds a row with a label and wrapped text. Consecutive rows with the same label print it only once. The width leaves
@@ -32,7 +32,8 @@ pub(crate) fn row(out: &mut String, label: &str, text: &str) {
     let first = |label: &str| format!("  {label:<width$}", width = ROW_INDENT - 2);
     let last_label = out.lines().rev().find(|line| line.len() > 2 && !line.starts_with("   "));
     let is_repeated = last_label.is_some_and(|line| line.starts_with(&first(label)));
-    let (first, below) = (first(if is_repeated { "" } else { label }), " ".repeat(ROW_INDENT));
-    let options = Options::new(WIDTH - 2).initial_indent(&first).subsequent_indent(&below);
+    let first = first(if is_repeated { "" } else { label });
+    let indent = " ".repeat(ROW_INDENT);
+    let options = Options::new(WIDTH - 2).initial_indent(&first).subsequent_indent(&indent);
     out.push_str(&format!("{}\n", wrap(text, options)));
 }

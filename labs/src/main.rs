@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     error::exit_quietly_when_output_closes();
-    let done = match help::parse().command {
+    let result = match help::parse().command {
         Command::Progress(arguments) => progress::main(&arguments),
         Command::Hint(arguments) => hint::main(&arguments),
         Command::Watch(arguments) => watch::main(&arguments),
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
         Command::Starter(arguments) => starter::main("starter", &arguments),
         Command::CheckStarter(arguments) => starter::main("check-starter", &arguments),
     };
-    done.unwrap_or_else(|error| {
+    result.unwrap_or_else(|error| {
         eprintln!("error: {error}");
         error.exit_code()
     })

@@ -16,21 +16,21 @@ use std::process::ExitCode;
 pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     let path = &arguments.script;
     let script = std::path::absolute(path).and_then(|script| std::fs::File::open(&script).map(|_| script));
-    let script =
-        script.map_err(|why| CliError::usage(format!("cannot open the script {}: {why}", path.display())))?;
+    let script = script
+        .map_err(|error| CliError::usage(format!("cannot open the script {}: {error}", path.display())))?;
     let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
     let program = match shards::read_script(&script) {
         Some(_) => shards::build(&Workspace::current()?)?,
         None => explore::build_explorer()?.0,
     };
-    let played = program.play(&script, trace.as_deref())?;
-    if played.verdict != RunVerdict::Pass {
-        println!("{}", played.report.as_deref().unwrap_or_default().trim_end());
+    let run = program.play(&script, trace.as_deref())?;
+    if run.verdict != RunVerdict::Pass {
+        println!("{}", run.report.as_deref().unwrap_or_default().trim_end());
         return Ok(ExitCode::from(1));
     }
-    let rules = table::abbreviate_rules(played.rules.keys().map(String::as_str));
-    println!("{}: all steps played, {} events, no rule broken", played.scenario, played.events);
-    print!("  rules       {rules}\n{}", trace_rows(&played));
+    let rules = table::abbreviate_rules(run.rules.keys().map(String::as_str));
+    println!("{}: all steps played, {} events, no rule broken", run.scenario, run.events);
+    print!("  rules       {rules}\n{}", trace_rows(&run));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -42,12 +42,8 @@ impl Binary {
         if let Some(trace) = trace {
             command.arg("--trace-file").arg(trace);
         }
-        let mut played = None;
-        let status = self.messages(command, |message| match message {
-            Line::Run(line) => played = Some(Ok(line)),
-            Line::Refused { sentence } => played = Some(Err(CliError::usage(sentence))),
-            _ => {}
-        })?;
-        played.unwrap_or_else(|| Err(self.no_answer_error("play the script", status)))
+        self.query(command, "play the script", |line| {
+            if let Line::Run(run) = line { Some(run.clone()) } else { None }
+        })
     }
 }

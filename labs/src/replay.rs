@@ -40,34 +40,31 @@ fn replay_seed(arguments: &ReplayArguments, seed: u64, trace: Option<PathBuf>) -
     let mut results = Vec::new();
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
     binary.run(&request, |line| results.push(line))?;
-    let result = results.pop().ok_or_else(|| {
-        CliError::failed(
-            "the test program returned no result. This is a bug in \
-            the kit",
-        )
-    })?;
+    let result = results
+        .pop()
+        .ok_or_else(|| CliError::failed("the test program returned no result. This is a bug in the kit"))?;
     Ok(print_result(suite, &result))
 }
 
 /// Replays a shrunk run.
 fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -> Result<ExitCode, CliError> {
     let schedule = Schedule::read(file)?;
-    let place = file.display();
+    let path = file.display();
     let Schedule { test, seed, cause, plan, .. } = &schedule;
     let (suites, kit) = suites(arguments, test)?;
     let (suite, test) = run::find_scenario(&suites, test)
-        .map_err(|error| CliError { message: format!("{place}: {error}"), ..error })?;
-    if let (Some(then), Some(now)) = (&schedule.kit, &kit)
-        && then != now
+        .map_err(|error| CliError { message: format!("{path}: {error}"), ..error })?;
+    if let (Some(recorded), Some(current)) = (&schedule.kit, &kit)
+        && recorded != current
     {
         return Err(CliError::usage(format!(
-            "{place} was written for a different version of the kit, which numbers faults differently: shrink the \
+            "{path} was written for a different version of the kit, which numbers faults differently: shrink the \
              run again with `cargo labs shrink {test} {seed}`"
         )));
     }
-    let again = format!("cargo labs replay {}", shell_word(&place.to_string()));
+    let replay_command = format!("cargo labs replay {}", shell_word(&path.to_string()));
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
-    let result = binary.run_with_plan((test, *seed), plan, &again, trace)?;
+    let result = binary.run_with_plan((test, *seed), plan, &replay_command, trace)?;
     let failure = schedule.failure.trim_end_matches('.');
     let is_same = result.key.as_ref() == Some(cause);
     if !is_same && test_cannot_finish(&result) {
@@ -93,28 +90,21 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
 /// Returns whether the run failed only because the test waited for something that cannot happen with idle clients and
 /// removed faults.
 fn test_cannot_finish(result: &RunLine) -> bool {
-    let of_the_test = [
-        CauseKind::Expectation,
-        CauseKind::TimeUp,
-        CauseKind::Deadlock,
-        CauseKind::Missed,
-        CauseKind::Undecided,
-    ];
-    result.cause.as_ref().is_some_and(|cause| of_the_test.contains(&cause.kind))
+    use CauseKind::{Deadlock, Expectation, Missed, TimeUp, Undecided};
+    let kind = result.cause.as_ref().map(|cause| cause.kind);
+    matches!(kind, Some(Expectation | TimeUp | Deadlock | Missed | Undecided))
 }
 
-fn print_note(sentence: &str) {
-    println!("\n{}", paragraph(sentence, "", ""));
+fn print_note(message: &str) {
+    println!("\n{}", paragraph(message, "", ""));
 }
 
 /// Returns the suites that may contain this test, built as requested, and the kit's fingerprint.
 fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Option<String>), CliError> {
     if arguments.release {
         let workspace = Workspace::current()?;
-        return Ok((
-            run::list_suites(workspace.build_release(std::slice::from_ref(test))?)?,
-            shrink::kit_fingerprint(&workspace),
-        ));
+        let binaries = workspace.build_release(std::slice::from_ref(test))?;
+        return Ok((run::list_suites(binaries)?, shrink::kit_fingerprint(&workspace)));
     }
     shrink::suites(arguments.binary.as_deref(), std::slice::from_ref(test))
 }
@@ -122,7 +112,7 @@ fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Opt
 /// Prints the result of a run. Returns the exit code.
 fn print_result(suite: &Suite, result: &RunLine) -> ExitCode {
     if result.verdict == RunVerdict::Pass {
-        let listed = suite.scenarios.iter().find(|one| one.name == result.scenario);
+        let listed = suite.scenarios.iter().find(|scenario| scenario.name == result.scenario);
         print!("{}", describe_pass(listed, result));
         return ExitCode::SUCCESS;
     }
@@ -138,8 +128,8 @@ fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
     if let Some(listed) = listed {
         row(&mut out, "tried", &format!("{} ({}).", listed.sentence.trim_end_matches('.'), listed.source));
     }
-    if let Some(broken) = &result.report {
-        row(&mut out, "broken", broken);
+    if let Some(report) = &result.report {
+        row(&mut out, "broken", report);
     }
     let RunLine { rpcs, bytes, events, .. } = result;
     let seconds = result.virtual_ns as f64 / 1e9;
@@ -158,9 +148,9 @@ pub(crate) fn trace_rows(result: &RunLine) -> String {
 
 /// Returns the absolute path of the file. Its directory must be writable.
 pub(crate) fn writable_file(path: &Path) -> Result<PathBuf, CliError> {
-    let unwritable = |why: std::io::Error| {
+    let unwritable = |error: std::io::Error| {
         CliError::usage(format!(
-            "cannot write the trace to {}: {why}. Choose another file with --trace",
+            "cannot write the trace to {}: {error}. Choose another file with --trace",
             path.display()
         ))
     };

@@ -26,11 +26,11 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let mut suites = suites(&workspace, &arguments.labs)?;
     let mut cores = Vec::new();
     for suite in suites.iter_mut().filter(|suite| arguments.apart && suite.has_any(&arguments.labs)) {
-        let (binary, its_cores) = suite.binary.isolated()?;
+        let (binary, suite_cores) = suite.binary.isolated()?;
         suite.binary = binary;
-        cores.push(its_cores);
+        cores.push(suite_cores);
     }
-    let chosen = select(&suites, &arguments.labs)?;
+    let selected = select(&suites, &arguments.labs)?;
     let request = Request {
         names: Vec::new(),
         seeds: match (arguments.seed, arguments.seeds) {
@@ -41,12 +41,12 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         traces,
     };
     let json = arguments.format == Format::Json;
-    let rows = run(&chosen, &request, |line| {
+    let rows = run(&selected, &request, |line| {
         if json {
             println!("{}", Line::Run(line.clone()).to_json());
         }
     })?;
-    save_results(&chosen, &rows);
+    save_results(&selected, &rows);
     let passed = rows.iter().all(|row| row.failures().next().is_none());
     if json {
         let runs = rows.iter().map(|row| row.runs.len() as u64).sum();
@@ -59,7 +59,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         // A user who selects individual labs has already seen a failure report.
         let runs_everything = arguments.labs.is_empty() && arguments.seed.is_none();
         if passed && runs_everything && !arguments.no_plant {
-            show_planted(&chosen)?;
+            show_planted(&selected)?;
         }
     }
     Ok(ExitCode::from(u8::from(!passed)))
@@ -68,20 +68,22 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 /// Runs these labs with the default seeds, and saves the results without printing them.
 pub(crate) fn run_quietly(workspace: &Workspace, labs: &[String]) -> Result<(), CliError> {
     let suites = suites(workspace, labs)?;
-    let chosen = select(&suites, labs)?;
+    let selected = select(&suites, labs)?;
     let traces = Traces::Failing { hashes: false };
     let request = Request { names: Vec::new(), seeds: Seeds::UpTo(SEEDS), jobs: default_jobs(), traces };
-    let rows = run(&chosen, &request, |_| {})?;
-    save_results(&chosen, &rows);
+    let rows = run(&selected, &request, |_| {})?;
+    save_results(&selected, &rows);
     Ok(())
 }
 
 /// Saves the last result of each scenario to the directory that `cargo test` uses.
-pub(crate) fn save_results(chosen: &[Selection<'_>], rows: &[Row]) {
-    for Selection { suite, scenarios } in chosen {
+pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
+    for Selection { suite, scenarios } in selected {
         let directory = results_directory(suite.binary.target());
         let built_ms = built_ms(suite.binary.path());
-        for row in rows.iter().filter(|row| scenarios.iter().any(|one| one.name == row.scenario.name)) {
+        for row in
+            rows.iter().filter(|row| scenarios.iter().any(|scenario| scenario.name == row.scenario.name))
+        {
             let failed = row.failures().next().map(|run| run.seed);
             let has_enough_runs = !row.scenario.seeded || row.runs.len() as u64 >= SEEDS;
             if failed.is_some() || has_enough_runs && !row.runs.is_empty() {
@@ -126,7 +128,7 @@ pub struct Suite {
 impl Suite {
     /// Returns whether the name of any scenario starts with one of `labs`.
     fn has_any(&self, labs: &[String]) -> bool {
-        self.scenarios.iter().any(|one| matches_any_prefix(&one.name, labs))
+        self.scenarios.iter().any(|scenario| matches_any_prefix(&scenario.name, labs))
     }
 
     /// Returns this suite with an additional environment variable for its program.
@@ -143,17 +145,17 @@ pub fn suites(workspace: &Workspace, tests: &[String]) -> Result<Vec<Suite>, Cli
 
 /// Returns the suite of the test program at `path`.
 pub(crate) fn suite_at(path: &Path) -> Result<Vec<Suite>, CliError> {
-    let path = std::path::absolute(path)
-        .map_err(|why| CliError::usage(format!("invalid path {}: {why}", path.display())))?;
-    let place = path.display();
+    let path = absolute(path)?;
+    let shown_path = path.display();
     if !path.is_file() {
         return Err(CliError::usage(format!(
-            "no test program at {place}: --binary expects the path to a compiled test program"
+            "no test program at {shown_path}: --binary expects the path to a compiled test program"
         )));
     }
     let directory = std::env::current_dir().unwrap_or_else(|_| PathBuf::from("."));
-    list_suites(vec![Binary::at(path.clone(), directory)])
-        .map_err(|why| CliError::usage(format!("{place} is not a test program with scenarios: {why}")))
+    list_suites(vec![Binary::at(path.clone(), directory)]).map_err(|error| {
+        CliError::usage(format!("{shown_path} is not a test program with scenarios: {error}"))
+    })
 }
 
 /// Lists the scenarios of these programs.
@@ -171,45 +173,47 @@ pub(crate) struct Selection<'a> {
 /// without a match.
 pub(crate) fn select<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Selection<'a>>, CliError> {
     let names: Vec<String> =
-        suites.iter().flat_map(|suite| &suite.scenarios).map(|one| one.name.clone()).collect();
+        suites.iter().flat_map(|suite| &suite.scenarios).map(|scenario| scenario.name.clone()).collect();
     if let Some(unknown) =
         labs.iter().find(|lab| !names.iter().any(|name| name.starts_with(scenario::current_name(lab))))
     {
         return Err(CliError::usage(suggest::unknown_prefix(unknown, &names)));
     }
-    let is_wanted = |one: &&Listed| matches_any_prefix(&one.name, labs);
-    let chosen = suites.iter().map(|suite| {
-        let scenarios = suite.scenarios.iter().filter(is_wanted).cloned().collect();
+    let is_selected = |scenario: &&Listed| matches_any_prefix(&scenario.name, labs);
+    let selected = suites.iter().map(|suite| {
+        let scenarios = suite.scenarios.iter().filter(is_selected).cloned().collect();
         Selection { suite, scenarios }
     });
-    Ok(chosen.filter(|chosen| !chosen.scenarios.is_empty()).collect())
+    Ok(selected.filter(|selected| !selected.scenarios.is_empty()).collect())
 }
 
 /// An empty list matches every name.
-fn matches_any_prefix(name: &str, beginnings: &[String]) -> bool {
-    beginnings.is_empty()
-        || beginnings.iter().any(|beginning| name.starts_with(scenario::current_name(beginning)))
+fn matches_any_prefix(name: &str, prefixes: &[String]) -> bool {
+    prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(scenario::current_name(prefix)))
 }
 
-/// Finds the scenario named `asked`, or the only one whose name starts with it. Returns it with its suite.
-pub(crate) fn find_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a Suite, &'a str), CliError> {
-    let asked = scenario::current_name(asked);
-    let all =
-        || suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, one.name.as_str())));
-    if let Some(whole) = all().find(|(_, name)| *name == asked) {
-        return Ok(whole);
+/// Finds the scenario named `query`, or the only one whose name starts with it. Returns it with its suite.
+pub(crate) fn find_scenario<'a>(suites: &'a [Suite], query: &str) -> Result<(&'a Suite, &'a str), CliError> {
+    let query = scenario::current_name(query);
+    let candidates = || {
+        suites
+            .iter()
+            .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario.name.as_str())))
+    };
+    if let Some(exact) = candidates().find(|(_, name)| *name == query) {
+        return Ok(exact);
     }
-    let begin_so: Vec<(&Suite, &str)> = all().filter(|(_, name)| name.starts_with(asked)).collect();
-    match &begin_so[..] {
-        [one] => Ok(*one),
+    let matches: Vec<(&Suite, &str)> = candidates().filter(|(_, name)| name.starts_with(query)).collect();
+    match &matches[..] {
+        [scenario] => Ok(*scenario),
         [] => {
-            let names: Vec<String> = all().map(|(_, name)| name.to_owned()).collect();
-            Err(CliError::usage(suggest::unknown_prefix(asked, &names)))
+            let names: Vec<String> = candidates().map(|(_, name)| name.to_owned()).collect();
+            Err(CliError::usage(suggest::unknown_prefix(query, &names)))
         }
         [(_, first), (_, second), rest @ ..] => {
-            let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+            let suffix = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
             Err(CliError::usage(format!(
-                "`{asked}` is ambiguous: {first}, {second}{more}. Use a longer prefix or the full name"
+                "`{query}` is ambiguous: {first}, {second}{suffix}. Use a longer prefix or the full name"
             )))
         }
     }
@@ -217,23 +221,23 @@ pub(crate) fn find_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a
 
 /// Runs the selected scenarios with a progress bar. Passes each result to `on_result` as it arrives.
 fn run(
-    chosen: &[Selection<'_>],
+    selected: &[Selection<'_>],
     request: &Request,
     mut on_result: impl FnMut(&RunLine),
 ) -> Result<Vec<Row>, CliError> {
-    let runs = |one: &Listed| match request.seeds {
-        Seeds::UpTo(count) | Seeds::UntilFailure(count) if one.seeded => count,
-        Seeds::RangeUntilFailure(from, to) if one.seeded => to.saturating_sub(from),
+    let runs = |scenario: &Listed| match request.seeds {
+        Seeds::UpTo(count) | Seeds::UntilFailure(count) if scenario.seeded => count,
+        Seeds::RangeUntilFailure(from, to) if scenario.seeded => to.saturating_sub(from),
         _ => 1,
     };
-    let all = chosen.iter().flat_map(|chosen| &chosen.scenarios).map(runs).sum();
+    let total = selected.iter().flat_map(|selected| &selected.scenarios).map(runs).sum();
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs  {msg}");
-    let bar = ProgressBar::new(all).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    let bar = ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let mut rows = Vec::new();
-    for Selection { suite, scenarios } in chosen {
-        let names = scenarios.iter().map(|one| one.name.clone()).collect();
+    for Selection { suite, scenarios } in selected {
+        let names = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
         let first = rows.len();
-        rows.extend(scenarios.iter().map(|one| Row { scenario: one.clone(), runs: Vec::new() }));
+        rows.extend(scenarios.iter().map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() }));
         suite.binary.run(&Request { names, ..request.clone() }, |line| {
             bar.inc(1);
             bar.set_message(line.scenario.clone());
@@ -261,14 +265,11 @@ pub fn render_results(rows: &[Row]) -> String {
     for row in rows {
         let mut failures = row.failures();
         let Some(first) = failures.next() else { continue };
-        let report = first.report.as_deref().unwrap_or(
-            "the test failed, but its report is missing. This is a bug in \
-                the kit",
-        );
-        let report = report.trim_end();
+        let missing = "the test failed, but its report is missing. This is a bug in the kit";
+        let report = first.report.as_deref().unwrap_or(missing).trim_end();
         if !report.contains('\n') {
             let name = row.scenario.name.as_str();
-            match stubs.iter_mut().find(|(same, _)| *same == report) {
+            match stubs.iter_mut().find(|(other, _)| *other == report) {
                 Some((_, names)) => names.push(name),
                 None => stubs.push((report, vec![name])),
             }
@@ -291,10 +292,10 @@ pub fn render_results(rows: &[Row]) -> String {
 }
 
 /// Demonstrates that violations are detected: the test program plants one in a trace and checks that trace.
-fn show_planted(chosen: &[Selection<'_>]) -> Result<(), CliError> {
-    let Some(chosen) = chosen.first() else { return Ok(()) };
-    let names: Vec<String> = chosen.scenarios.iter().map(|one| one.name.clone()).collect();
-    let PlantedLine { scenario, seed, planted, rule, report } = chosen.suite.binary.plant(&names)?;
+fn show_planted(selected: &[Selection<'_>]) -> Result<(), CliError> {
+    let Some(selected) = selected.first() else { return Ok(()) };
+    let names: Vec<String> = selected.scenarios.iter().map(|scenario| scenario.name.clone()).collect();
+    let PlantedLine { scenario, seed, planted, rule, report } = selected.suite.binary.plant(&names)?;
     let intro = format!(
         "Would the tests have caught a bug? Here is a demonstration with a planted violation. In a \
          temporary copy of the trace of {scenario} (seed {seed}), {planted}. This breaks rule {rule}, and \
@@ -310,13 +311,9 @@ impl Binary {
     fn plant(&self, names: &[String]) -> Result<PlantedLine, CliError> {
         let mut command = self.command("plant");
         command.args(["--names", &names.join(",")]);
-        let mut planted = None;
-        let status = self.messages(command, |message| {
-            if let Line::Planted(line) = message {
-                planted = Some(line);
-            }
-        })?;
-        planted.ok_or_else(|| self.no_answer_error("demonstrate a planted violation", status))
+        self.query(command, "demonstrate a planted violation", |line| {
+            if let Line::Planted(planted) = line { Some(planted.clone()) } else { None }
+        })
     }
 }
 
@@ -327,11 +324,17 @@ pub fn default_jobs() -> usize {
 
 /// Returns the absolute path of the directory, which is created if necessary and must be writable.
 fn writable_dir(directory: &Path) -> Result<PathBuf, CliError> {
-    let tried = std::fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
-    tried.and_then(|_| std::path::absolute(directory)).map_err(|why| {
+    let result = std::fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
+    result.and_then(|_| std::path::absolute(directory)).map_err(|error| {
         CliError::usage(format!(
-            "cannot write traces to {}: {why}. Choose another directory with --trace-dir",
+            "cannot write traces to {}: {error}. Choose another directory with --trace-dir",
             directory.display()
         ))
     })
+}
+
+/// Makes a path from the command line absolute.
+pub(crate) fn absolute(path: &Path) -> Result<PathBuf, CliError> {
+    std::path::absolute(path)
+        .map_err(|error| CliError::usage(format!("invalid path {}: {error}", path.display())))
 }

@@ -26,41 +26,44 @@ pub struct Signature {
 /// Returns an error if the text is not valid Rust.
 pub fn interface(text: &str) -> anyhow::Result<Interface> {
     let tokens: TokenStream = text.parse().map_err(|error| anyhow!("{error}"))?;
-    let mut offered = Interface::new();
-    add_items(text, tokens, "", &mut offered);
-    Ok(offered)
+    let mut interface = Interface::new();
+    add_items(text, tokens, "", &mut interface);
+    Ok(interface)
 }
 
-/// Returns a message for each item in `wanted` that `given` lacks or declares with different types.
-pub fn missing(wanted: &Interface, given: &Interface) -> Vec<String> {
-    let differs = |(name, signature): (&String, &Signature)| match given.get(name) {
-        Some(same) if same.types == signature.types => None,
+/// Returns a message for each item in `required` that `actual` lacks or declares with different types.
+pub fn missing(required: &Interface, actual: &Interface) -> Vec<String> {
+    let describe_mismatch = |(name, signature): (&String, &Signature)| match actual.get(name) {
+        Some(other) if other.types == signature.types => None,
         Some(other) => {
             Some(format!("`{name}` must be declared as `{}`, but is `{}`", signature.text, other.text))
         }
         None => Some(format!("`{name}` is missing: `{}`", signature.text)),
     };
-    wanted.iter().filter_map(differs).collect()
+    required.iter().filter_map(describe_mismatch).collect()
 }
 
 /// Adds the items among these tokens. `owner` is the prefix of function and field names, for example `Core::` or
 /// `Core.`.
-fn add_items(file: &str, tokens: TokenStream, owner: &str, offered: &mut Interface) {
-    let (mut item, mut angles) = (Vec::new(), 0);
+fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Interface) {
+    let mut item = Vec::new();
+    let mut angle_depth = 0;
     for token in tokens.into_iter().chain([TokenTree::Punct(Punct::new(';', Spacing::Alone))]) {
-        let sign = if let TokenTree::Punct(punct) = &token { punct.as_char() } else { ' ' };
+        let character = if let TokenTree::Punct(punct) = &token { punct.as_char() } else { ' ' };
         match &token {
             TokenTree::Group(body) if body.delimiter() == Delimiter::Brace => {
-                add_item(file, &item, Some(body), owner, offered);
+                add_item(file, &item, Some(body), owner, interface);
                 item.clear();
             }
             // A comma ends a field unless it is between `<` and `>`.
-            _ if sign == ';' || sign == ',' && angles == 0 => {
-                add_item(file, &item, None, owner, offered);
-                (item, angles) = (Vec::new(), 0);
+            _ if character == ';' || character == ',' && angle_depth == 0 => {
+                add_item(file, &item, None, owner, interface);
+                item.clear();
+                angle_depth = 0;
             }
             _ => {
-                angles += i32::from(sign == '<') - i32::from(sign == '>' && !ends_with_arrow(&item));
+                angle_depth +=
+                    i32::from(character == '<') - i32::from(character == '>' && !ends_with_arrow(&item));
                 item.push(token);
             }
         }
@@ -68,24 +71,24 @@ fn add_items(file: &str, tokens: TokenStream, owner: &str, offered: &mut Interfa
 }
 
 /// Adds an item if it is visible to other files. `head` is the item without its body.
-fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, offered: &mut Interface) {
+fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, interface: &mut Interface) {
     // Attributes and documentation come first: `#` followed by brackets.
     let attributes = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
     let head = &head[2 * attributes..];
     let words: Vec<String> = head.iter().map(ToString::to_string).collect();
-    let after = |word: &str| words.iter().position(|one| one == word).map(|at| at + 1);
+    let after = |word: &str| words.iter().position(|other| other == word).map(|index| index + 1);
     let (Some(first), Some(last)) = (head.first(), head.last()) else { return };
     let text = one_line(&file[first.span().byte_range().start..last.span().byte_range().end]);
     let name = match (words[0].as_str(), after("fn"), after("struct")) {
         ("impl", ..) if after("for").is_some() => text.clone(),
         ("impl", ..) => {
             let items = body.map(Group::stream).unwrap_or_default();
-            return add_items(file, items, &format!("{}::", words[words.len() - 1]), offered);
+            return add_items(file, items, &format!("{}::", words[words.len() - 1]), interface);
         }
         ("pub", Some(name), _) => format!("{owner}{}", words[name]),
         ("pub", None, Some(name)) => {
             let fields = body.map(Group::stream).unwrap_or_default();
-            add_items(file, fields, &format!("{}.", words[name]), offered);
+            add_items(file, fields, &format!("{}.", words[name]), interface);
             words[name].clone()
         }
         ("pub", None, None) => {
@@ -98,14 +101,15 @@ fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, o
         TokenTree::Group(arguments) if after("fn").is_some() => types_of(arguments),
         token => token.to_string(),
     });
-    offered.insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" ") });
+    interface.insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" ") });
 }
 
 /// Returns a function's argument types, without names or a trailing comma.
 fn types_of(arguments: &Group) -> String {
-    let (mut types, mut argument) = (Vec::new(), Vec::new());
+    let mut types = Vec::new();
+    let mut argument = Vec::new();
     for token in arguments.stream() {
-        let is_colon = matches!(&token, TokenTree::Punct(sign) if sign.as_char() == ':' && sign.spacing() == Spacing::Alone);
+        let is_colon = matches!(&token, TokenTree::Punct(punct) if punct.as_char() == ':' && punct.spacing() == Spacing::Alone);
         match token.to_string().as_str() {
             // The name ends at the first single colon. Paths contain double colons.
             ":" if is_colon && !argument.iter().any(|word| word == ":") => argument.clear(),

@@ -49,16 +49,17 @@ impl StudentFiles {
 
     /// Parses the list.
     pub fn parse(text: &str) -> anyhow::Result<StudentFiles> {
-        let list: StudentFiles =
-            toml_edit::de::from_str(text).map_err(|why| anyhow!("{PATH}: {}", why.to_string().trim_end()))?;
-        let all: Vec<&Part> = list.all().collect();
-        for (number, part) in all.iter().enumerate() {
-            if all[..number].iter().any(|earlier| earlier.lab == part.lab) {
+        let list: StudentFiles = toml_edit::de::from_str(text)
+            .map_err(|error| anyhow!("{PATH}: {}", error.to_string().trim_end()))?;
+        let parts: Vec<&Part> = list.all().collect();
+        for (index, part) in parts.iter().enumerate() {
+            if parts[..index].iter().any(|earlier| earlier.lab == part.lab) {
                 bail!("{PATH}: duplicate part {}: use one table per part", part.lab);
             }
             for file in &part.files {
-                let inside = Path::new(file).components().all(|one| matches!(one, Component::Normal(_)));
-                if !inside || file.contains('\\') {
+                let is_inside =
+                    Path::new(file).components().all(|component| matches!(component, Component::Normal(_)));
+                if !is_inside || file.contains('\\') {
                     bail!(
                         "{PATH}: invalid path `{file}`; expected a path relative to the workspace root, \
                          with `/` as the separator"
@@ -71,15 +72,15 @@ impl StudentFiles {
 
     /// Returns the list for the open style, with [`OWN_CORE`] instead of the files of the Raft core.
     pub fn for_open_style(&self) -> StudentFiles {
-        let open = |part: &Part| {
+        let to_open_style = |part: &Part| {
             let is_core = |file: &&String| file.starts_with(CORE_DIR);
-            let own = part.files.iter().find(is_core).map(|_| OWN_CORE.to_owned());
+            let own_core = part.files.iter().find(is_core).map(|_| OWN_CORE.to_owned());
             let others = part.files.iter().filter(|file| !is_core(file)).cloned();
-            Part { lab: part.lab.clone(), files: own.into_iter().chain(others).collect() }
+            Part { lab: part.lab.clone(), files: own_core.into_iter().chain(others).collect() }
         };
         StudentFiles {
-            parts: self.parts.iter().map(open).collect(),
-            later: self.later.iter().map(open).collect(),
+            parts: self.parts.iter().map(to_open_style).collect(),
+            later: self.later.iter().map(to_open_style).collect(),
         }
     }
 
@@ -101,7 +102,7 @@ impl StudentFiles {
 
     /// Returns whether this file belongs to this part.
     pub fn owns(&self, lab: &str, file: &str) -> bool {
-        self.all().any(|part| part.lab == lab && part.files.iter().any(|one| one == file))
+        self.all().any(|part| part.lab == lab && part.files.iter().any(|path| path == file))
     }
 
     /// Returns the files of all parts that have been handed out.

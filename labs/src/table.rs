@@ -24,8 +24,8 @@ impl Row {
         self.runs.iter().filter(|run| run.verdict != RunVerdict::Pass)
     }
 
-    fn mean(&self, of: impl Fn(&RunLine) -> u64) -> u64 {
-        let sum: u128 = self.runs.iter().map(|run| u128::from(of(run))).sum();
+    fn mean(&self, metric: impl Fn(&RunLine) -> u64) -> u64 {
+        let sum: u128 = self.runs.iter().map(|run| u128::from(metric(run))).sum();
         u64::try_from(sum / (self.runs.len().max(1) as u128)).unwrap_or(u64::MAX)
     }
 
@@ -48,7 +48,7 @@ rules   What must hold in every run. See `cargo tracecheck explain E1`.
 
 /// Renders the table and its legend.
 pub fn render(rows: &[Row]) -> String {
-    let head = ["test", "passed", "time", "RPCs", "rules checked"].map(str::to_owned);
+    let header = ["test", "passed", "time", "RPCs", "rules checked"].map(str::to_owned);
     let cells = rows.iter().map(|row| {
         let failed = if row.passed() < row.runs.len() { "FAIL " } else { "" };
         [
@@ -59,10 +59,10 @@ pub fn render(rows: &[Row]) -> String {
             row.rules(),
         ]
     });
-    let lines: Vec<[String; 5]> = std::iter::once(head).chain(cells).collect();
+    let lines: Vec<[String; 5]> = std::iter::once(header).chain(cells).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
     let widths: [usize; 4] = std::array::from_fn(width);
-    let used = widths.iter().sum::<usize>() + 2 * widths.len();
+    let used_width = widths.iter().sum::<usize>() + 2 * widths.len();
     let mut out = String::new();
     for line in &lines {
         let [name, rest @ .., rules] = line;
@@ -71,9 +71,9 @@ pub fn render(rows: &[Row]) -> String {
             out.push_str(&format!("  {cell:>width$}"));
         }
         // The last column uses the remaining width, and wraps within it.
-        let below = format!("\n{}", " ".repeat(used));
-        let parts = textwrap::wrap(rules, WIDTH.saturating_sub(used).max(16));
-        out.push_str(format!("  {}", parts.join(&below)).trim_end());
+        let separator = format!("\n{}", " ".repeat(used_width));
+        let parts = textwrap::wrap(rules, WIDTH.saturating_sub(used_width).max(16));
+        out.push_str(format!("  {}", parts.join(&separator)).trim_end());
         out.push('\n');
     }
     out + LEGEND
@@ -82,14 +82,14 @@ pub fn render(rows: &[Row]) -> String {
 /// Abbreviates rule IDs: `E1`, `E2`, `E3`, `E6` become `E1–E3 E6`.
 pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
     let split = |id: &'a str| {
-        let digits = id.find(|c: char| c.is_ascii_digit()).unwrap_or(id.len());
+        let digits = id.find(|character: char| character.is_ascii_digit()).unwrap_or(id.len());
         (&id[..digits], id[digits..].parse::<u32>().ok(), id)
     };
     let sorted: BTreeSet<(&str, Option<u32>, &str)> = ids.map(split).collect();
     let mut groups: Vec<Vec<(&str, Option<u32>, &str)>> = Vec::new();
     for id in sorted {
         let follows = |last: &(&str, Option<u32>, &str)| {
-            last.0 == id.0 && last.1.is_some() && id.1 == last.1.map(|n| n + 1)
+            last.0 == id.0 && last.1.is_some() && id.1 == last.1.map(|number| number + 1)
         };
         match groups.last_mut() {
             Some(group) if group.last().is_some_and(follows) => group.push(id),
@@ -98,17 +98,17 @@ pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
     }
     let text = |group: &Vec<(&str, Option<u32>, &str)>| match &group[..] {
         [first, _, .., last] => format!("{}–{}", first.2, last.2),
-        few => few.iter().map(|id| id.2).collect::<Vec<_>>().join(" "),
+        short => short.iter().map(|id| id.2).collect::<Vec<_>>().join(" "),
     };
     groups.iter().map(text).collect::<Vec<_>>().join(" ")
 }
 
 /// Abbreviates a sorted list of seeds: 1, 2, 3, 7 become `1–3, 7`.
 pub fn abbreviate_seeds(seeds: &[u64]) -> String {
-    let runs = seeds.chunk_by(|one, next| one.checked_add(1) == Some(*next));
+    let runs = seeds.chunk_by(|previous, next| previous.checked_add(1) == Some(*next));
     let text = |run: &[u64]| match run {
         [first, _, .., last] => format!("{first}–{last}"),
-        few => few.iter().map(u64::to_string).collect::<Vec<_>>().join(", "),
+        short => short.iter().map(u64::to_string).collect::<Vec<_>>().join(", "),
     };
     runs.map(text).collect::<Vec<_>>().join(", ")
 }

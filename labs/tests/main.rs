@@ -12,3 +12,10 @@ mod signatures;
 mod suggest;
 mod table;
 mod watch;
+
+use std::path::Path;
+
+/// Writes a file below `root`, and creates its directory if necessary.
+fn write_file(root: &Path, path: &str, text: &str) {
+    labs::files::write(&[(path.to_owned(), text.into())].into(), root).expect("the file can be written");
+}

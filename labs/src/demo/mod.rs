@@ -87,19 +87,20 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 ///
 /// Returns an error if a file cannot be parsed or the traces do not match the script, which is a bug in the kit.
 pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
-    let fault = |error: anyhow::Error| {
+    let corrupt = |error: anyhow::Error| {
         anyhow!("the demo {} is corrupt: {error:#}. This is a bug in the kit", files.name)
     };
-    let story = Story::parse(files.script).map_err(fault)?;
-    let read = |trace, without| Recording::read(trace, &story, without).map_err(fault);
-    let (wrong, right) = (read(files.faulty, story.ignored_rule.as_deref())?, read(files.correct, None)?);
-    let broken = wrong.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
+    let story = Story::parse(files.script).map_err(corrupt)?;
+    let read = |trace, ignored_rule| Recording::read(trace, &story, ignored_rule).map_err(corrupt);
+    let faulty = read(files.faulty, story.ignored_rule.as_deref())?;
+    let correct = read(files.correct, None)?;
+    let broken = faulty.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
     let broken =
-        broken.ok_or_else(|| fault(anyhow!("the faulty implementation does not break {}", story.rule)))?;
-    if !text::passed(&right) {
-        return Err(fault(anyhow!("the correct implementation breaks a rule")));
+        broken.ok_or_else(|| corrupt(anyhow!("the faulty implementation does not break {}", story.rule)))?;
+    if !text::passed(&correct) {
+        return Err(corrupt(anyhow!("the correct implementation breaks a rule")));
     }
-    Ok(Demo { name: files.name, story: &story, faulty: &wrong, broken, correct: &right, color }.pages())
+    Ok(Demo { name: files.name, story: &story, faulty: &faulty, broken, correct: &correct, color }.pages())
 }
 
 /// Prints the list of demos.
@@ -123,15 +124,15 @@ enum Pause {
 
 fn show(pages: &[String], pause: Pause) -> io::Result<()> {
     let mut out = io::stdout();
-    for (number, page) in pages.iter().enumerate() {
-        if number > 0 && !wait(pause)? {
+    for (index, page) in pages.iter().enumerate() {
+        if index > 0 && !wait(pause)? {
             return Ok(());
         }
-        let gap = if number > 0 { "\n" } else { "" };
-        let written = out.write_all(format!("{gap}{page}").as_bytes()).and_then(|()| out.flush());
+        let separator = if index > 0 { "\n" } else { "" };
+        let written = out.write_all(format!("{separator}{page}").as_bytes()).and_then(|()| out.flush());
         match written {
             // The reader closed the pipe, for example `head`.
-            Err(why) if why.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
             written => written?,
         }
     }
@@ -146,9 +147,9 @@ fn wait(pause: Pause) -> io::Result<bool> {
         Pause::Key => {
             print!("\n[Enter: next page, q: quit] ");
             io::stdout().flush()?;
-            let mut typed = String::new();
-            let ended = io::stdin().lock().read_line(&mut typed)? == 0;
-            return Ok(!ended && !typed.trim().eq_ignore_ascii_case("q"));
+            let mut input = String::new();
+            let is_eof = io::stdin().lock().read_line(&mut input)? == 0;
+            return Ok(!is_eof && !input.trim().eq_ignore_ascii_case("q"));
         }
     }
     Ok(true)

@@ -35,12 +35,12 @@ pub struct BrokenRule {
 }
 
 impl Recording {
-    /// Reads a trace of this story and checks it against every rule except `without`.
+    /// Reads a trace of this story and checks it against every rule except `ignored_rule`.
     ///
     /// # Errors
     ///
     /// Returns an error if the trace cannot be parsed, or continues after the last line of the script.
-    pub fn read(trace: &str, story: &Story, without: Option<&str>) -> anyhow::Result<Recording> {
+    pub fn read(trace: &str, story: &Story, ignored_rule: Option<&str>) -> anyhow::Result<Recording> {
         let (header, mut reader) = Reader::open(trace.as_bytes())?;
         let mut records = Vec::new();
         while let Some(next) = reader.next_record() {
@@ -50,14 +50,14 @@ impl Recording {
         let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
         let end = records.pop_if(|record| is_end(record));
         let mut lines = group_by_line(records, story)?;
-        let mut judge = without.into_iter().fold(Judge::new(&header), Judge::without);
+        let mut judge = ignored_rule.into_iter().fold(Judge::new(&header), Judge::without);
         let mut broken = None;
-        'all: for (number, line) in lines.iter_mut().enumerate() {
-            for at in 0..line.len() {
-                if let Some(violation) = judge.observe(&line[at]) {
+        'all: for (line_index, line) in lines.iter_mut().enumerate() {
+            for index in 0..line.len() {
+                if let Some(violation) = judge.observe(&line[index]) {
                     // Records after the violation are not shown.
-                    line.truncate(at + 1);
-                    broken = Some(BrokenRule { line: number, violation });
+                    line.truncate(index + 1);
+                    broken = Some(BrokenRule { line: line_index, violation });
                     break 'all;
                 }
             }

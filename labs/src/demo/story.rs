@@ -61,7 +61,7 @@ pub struct Line {
     /// The text of the line, for example `deliver s1->s2 vote`.
     pub text: String,
     /// The reason for an expectation.
-    pub why: Option<String>,
+    pub reason: Option<String>,
 }
 
 impl Line {
@@ -94,31 +94,33 @@ impl Story {
 fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
     let mut lines = block.iter().filter_map(|line| line.strip_prefix('#')).map(str::trim);
     let title = lines.next().context("the script has no title")?.to_owned();
-    let mut facts: BTreeMap<&str, String> = BTreeMap::new();
+    let mut fields: BTreeMap<&str, String> = BTreeMap::new();
     let mut last = None;
     for line in lines {
         match (line.split_once(": ").filter(|(key, _)| HEADER_KEYS.contains(key)), last) {
             (Some((key, value)), _) => {
-                facts.insert(key, value.to_owned());
+                fields.insert(key, value.to_owned());
                 last = Some(key);
             }
             // A value may continue on the next line.
-            (None, Some(key)) => facts.entry(key).or_default().push_str(&format!(" {line}")),
+            (None, Some(key)) => fields.entry(key).or_default().push_str(&format!(" {line}")),
             (None, None) => bail!("unknown key in the script header: `{line}`"),
         }
     }
-    let (mode, without) = (facts.remove("mode"), facts.remove("without"));
-    let mut fact = |key: &str| facts.remove(key).with_context(|| format!("the script header has no `{key}`"));
+    let mode = fields.remove("mode");
+    let ignored_rule = fields.remove("without");
+    let mut field =
+        |key: &str| fields.remove(key).with_context(|| format!("the script header has no `{key}`"));
     Ok(Story {
         title,
-        rule: fact("rule")?,
-        bug: fact("wrong")?,
+        rule: field("rule")?,
+        bug: field("wrong")?,
         bug_source: mode
-            .map_or_else(|| fact("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
-        ignored_rule: without,
-        harm: fact("harm")?,
-        paper: fact("paper")?,
-        lab: fact("lab")?,
+            .map_or_else(|| field("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
+        ignored_rule,
+        harm: field("harm")?,
+        paper: field("paper")?,
+        lab: field("lab")?,
         scenes: Vec::new(),
     })
 }
@@ -131,9 +133,10 @@ fn parse_scene(block: &[&str]) -> Scene {
             scene.narration.push(' ');
         }
         scene.narration.push_str(comment.trim());
-        let (text, why) = code.split_once("--").unwrap_or((code, ""));
-        let (text, why) = (text.trim().to_owned(), why.trim());
-        let line = Line { text, why: (!why.is_empty()).then(|| why.to_owned()) };
+        let (text, reason) = code.split_once("--").unwrap_or((code, ""));
+        let reason = reason.trim();
+        let line =
+            Line { text: text.trim().to_owned(), reason: (!reason.is_empty()).then(|| reason.to_owned()) };
         if !line.text.is_empty() && !SETUP_KEYWORDS.contains(&line.verb()) {
             scene.lines.push(line);
         }

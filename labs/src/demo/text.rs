@@ -50,10 +50,8 @@ impl Demo<'_> {
         out.push_str("A faulty implementation and a correct one play the same script.\n\n");
         out.push_str(&labelled("bug", &self.story.bug));
         let rule = tracecheck::rule(&self.story.rule);
-        out.push_str(&labelled(
-            "rule",
-            &rule.map_or(String::new(), |rule| format!("{}: {}", rule.id, rule.sentence)),
-        ));
+        let rule = rule.map_or(String::new(), |rule| format!("{}: {}", rule.id, rule.sentence));
+        out.push_str(&labelled("rule", &rule));
         out.push_str(&format!("\n{}\n", paragraph(&self.notation(), "", "")));
         out
     }
@@ -65,12 +63,13 @@ impl Demo<'_> {
             messages, t3 is term 3, and (t3) is the term of an entry. Each scene ends with the state of \
             every server"
             .to_owned();
-        let any =
-            |of: fn(&Event) -> bool| self.correct.lines.iter().flatten().any(|record| of(&record.event));
-        if any(|event| matches!(event, Event::LogWrite { from, .. } if *from > 0)) {
+        let has_event = |predicate: fn(&Event) -> bool| {
+            self.correct.lines.iter().flatten().any(|record| predicate(&record.event))
+        };
+        if has_event(|event| matches!(event, Event::LogWrite { from, .. } if *from > 0)) {
             text.push_str("; log 1 3 is a log with one entry from term 1 and one from term 3");
         }
-        if any(|event| matches!(event, Event::SnapshotWrite { .. })) {
+        if has_event(|event| matches!(event, Event::SnapshotWrite { .. })) {
             text.push_str(
                 ", and log [2] 1 is a snapshot covering two entries, followed by an entry from term 1",
             );
@@ -80,9 +79,7 @@ impl Demo<'_> {
 
     /// Adds the scenes of the faulty implementation, up to the line at which the rule was broken.
     fn add_faulty_run(&self, pages: &mut Vec<String>) {
-        let mut views = ClusterView::new(&self.faulty.header);
-        let mut run = Run { demo: self, recording: self.faulty, views: &mut views, name: "faulty" };
-        run.start();
+        let mut run = Run::start(self, self.faulty, "faulty");
         for (number, lines, scene) in scenes(self.story) {
             let lines = lines.start..lines.end.min(self.broken.line + 1);
             if lines.start > self.broken.line {
@@ -106,27 +103,25 @@ impl Demo<'_> {
 
     /// Adds the scenes of the correct implementation, starting with the first that differs.
     fn add_correct_run(&self, pages: &mut Vec<String>) {
-        let mut views = ClusterView::new(&self.correct.header);
-        let mut run = Run { demo: self, recording: self.correct, views: &mut views, name: "correct" };
-        run.start();
-        let differs =
-            self.faulty.lines.iter().zip(&self.correct.lines).take_while(|(one, two)| one == two).count();
+        let mut run = Run::start(self, self.correct, "correct");
+        let pairs = self.faulty.lines.iter().zip(&self.correct.lines);
+        let common_lines = pairs.take_while(|(faulty, correct)| faulty == correct).count();
         let texts: Vec<&str> = self.story.lines().map(|line| line.text.as_str()).collect();
         let mut out = format!("{}\n\n", self.heading("the correct implementation, same script"));
-        let same = differs.saturating_sub(1);
-        let line = texts.get(same).copied().unwrap_or_default();
-        let difference = match same {
+        let common_steps = common_lines.saturating_sub(1);
+        let line = texts.get(common_steps).copied().unwrap_or_default();
+        let difference = match common_steps {
             0 => "The two runs differ from the very first step.".to_owned(),
-            same => format!(
-                "The first {same} steps cause the same events as before. The first difference is at step \
+            common_steps => format!(
+                "The first {common_steps} steps cause the same events as before. The first difference is at step \
                  {}: {line}",
-                same + 1
+                common_steps + 1
             ),
         };
         out.push_str(&paragraph(&difference, "", ""));
         pages.push(format!("{out}\n"));
         for (number, lines, scene) in scenes(self.story) {
-            if lines.end <= differs {
+            if lines.end <= common_lines {
                 run.skip(lines);
             } else {
                 pages.push(run.scene(number, lines, scene));
@@ -137,7 +132,7 @@ impl Demo<'_> {
     /// Compares what the two implementations did at the line where the rule was broken, and their resulting states.
     fn comparison(&self) -> String {
         let Some(server) = self.culprit() else { return String::new() };
-        let does = |recording: &Recording| {
+        let describe = |recording: &Recording| {
             let mut views = ClusterView::new(&recording.header);
             recording
                 .lines
@@ -147,19 +142,20 @@ impl Demo<'_> {
                 .for_each(|record| views.update(record));
             let line = recording.lines.get(self.broken.line).map_or(&[][..], Vec::as_slice);
             let text = self.story.lines().nth(self.broken.line.saturating_sub(1));
-            let own =
+            let server_records =
                 records_to_show(text.map_or("", Line::verb), line).filter(|record| record.at.node == server);
-            let did: Vec<String> = own.map(tracecheck::phrase).collect();
-            let believes = server.server().map_or(String::new(), |server| views.describe_server(server));
-            format!("{}. State of {server}: {believes}.", did.join("; "))
+            let actions: Vec<String> = server_records.map(tracecheck::phrase).collect();
+            let state = server.server().map_or(String::new(), |server| views.describe_server(server));
+            format!("{}. State of {server}: {state}.", actions.join("; "))
         };
-        let (wrong, right) = (does(self.faulty), does(self.correct));
-        if wrong == right {
-            let same = "Both behave the same at this step. The difference is in what was committed earlier.";
-            return format!("\n{}\n", paragraph(same, "    ", "    "));
+        let faulty = describe(self.faulty);
+        let correct = describe(self.correct);
+        if faulty == correct {
+            let note = "Both behave the same at this step. The difference is in what was committed earlier.";
+            return format!("\n{}\n", paragraph(note, "    ", "    "));
         }
         let mut out = format!("\n{}\n", self.bold("    Comparison at this step:"));
-        for (name, text) in [("faulty", wrong), ("correct", right)] {
+        for (name, text) in [("faulty", faulty), ("correct", correct)] {
             out.push_str(&format!("{}\n", paragraph(&text, &format!("    {name:<8}"), &" ".repeat(12))));
         }
         out
@@ -171,29 +167,30 @@ impl Demo<'_> {
     }
 
     fn summary(&self) -> String {
-        let Demo { story, faulty: wrong, broken, correct: right, .. } = self;
+        let Demo { story, faulty, broken, correct, .. } = self;
         let mut out = format!("{}\n\n", self.heading("summary"));
         let id = &story.rule;
-        let stopped = format!(
+        let faulty_summary = format!(
             "broke {} at step {}, after {} events",
             broken.violation.rule.id,
             broken.line,
-            wrong.event_count()
+            faulty.event_count()
         );
-        out.push_str(&labelled("faulty", &stopped));
-        let met: u64 = right.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).sum();
-        let rules = right.verdicts.iter().filter(|(_, verdict)| obligations(verdict).is_some()).count();
-        let times = match right.verdicts.get(id).and_then(obligations) {
+        out.push_str(&labelled("faulty", &faulty_summary));
+        let obligation_count: u64 =
+            correct.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).sum();
+        let rules = correct.verdicts.iter().filter(|(_, verdict)| obligations(verdict).is_some()).count();
+        let frequency = match correct.verdicts.get(id).and_then(obligations) {
             Some(1) => "once".to_owned(),
-            Some(times) => format!("{times} times"),
+            Some(count) => format!("{count} times"),
             None => "never exercised".to_owned(),
         };
-        let kept = format!(
-            "satisfied {id} ({times}) and every other rule to the end: {met} obligations of {rules} rules in {} \
+        let correct_summary = format!(
+            "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} obligations of {rules} rules in {} \
              events",
-            right.event_count()
+            correct.event_count()
         );
-        out.push_str(&labelled("correct", &kept));
+        out.push_str(&labelled("correct", &correct_summary));
         out.push('\n');
         out.push_str(&labelled("paper", &story.paper));
         out.push_str(&labelled("rule", &format!("cargo tracecheck explain {id}")));
@@ -218,7 +215,7 @@ impl Demo<'_> {
 /// Returns how often a rule was exercised and held; `None` if it never was.
 fn obligations(verdict: &Verdict) -> Option<u64> {
     match verdict {
-        Verdict::Pass(met) => Some(*met),
+        Verdict::Pass(obligation_count) => Some(*obligation_count),
         _ => None,
     }
 }
@@ -242,14 +239,16 @@ fn scenes(story: &Story) -> impl Iterator<Item = (usize, Range<usize>, &Scene)> 
 struct Run<'a> {
     demo: &'a Demo<'a>,
     recording: &'a Recording,
-    views: &'a mut ClusterView,
+    views: ClusterView,
     name: &'static str,
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
     /// Applies the records before the first line.
-    fn start(&mut self) {
-        self.skip(0..1);
+    fn start(demo: &'a Demo<'a>, recording: &'a Recording, name: &'static str) -> Run<'a> {
+        let mut run = Run { demo, recording, views: ClusterView::new(&recording.header), name };
+        run.skip(0..1);
+        run
     }
 
     /// Applies the records of these lines without showing them.
@@ -267,25 +266,22 @@ impl Run<'_> {
             out.push_str(&format!("{}\n\n", paragraph(&scene.narration, "", "")));
         }
         let nodes: Vec<Node> = self.recording.header.servers.iter().map(|server| (*server).into()).collect();
-        let options = ColumnOptions {
-            color: demo.color,
-            width: WIDTH - INDENT + TIME_COLUMN_WIDTH,
-            ..ColumnOptions::default()
-        };
+        let width = WIDTH - INDENT + TIME_COLUMN_WIDTH;
+        let options = ColumnOptions { color: demo.color, width, ..ColumnOptions::default() };
         let table = Table::new(nodes, &options);
         if !lines.is_empty() {
-            let mut head = String::new();
-            table.head(&mut head);
-            out.push_str(&strip_time_column(&head));
+            let mut header = String::new();
+            table.head(&mut header);
+            out.push_str(&strip_time_column(&header));
         }
         let end = lines.end;
-        for (at, line) in lines.zip(&scene.lines) {
-            let records = self.recording.lines.get(at).map_or(&[][..], Vec::as_slice);
-            out.push_str(&format!("{at:>2}  {}\n", demo.bold(&line.text)));
+        for (index, line) in lines.zip(&scene.lines) {
+            let records = self.recording.lines.get(index).map_or(&[][..], Vec::as_slice);
+            out.push_str(&format!("{index:>2}  {}\n", demo.bold(&line.text)));
             self.line(line, records, &table, &mut out);
-            if self.name == "correct" && at == demo.broken.line {
+            if self.name == "correct" && index == demo.broken.line {
                 out.push_str(&demo.comparison());
-                out.push_str(if at + 1 < end { "\n" } else { "" });
+                out.push_str(if index + 1 < end { "\n" } else { "" });
             }
         }
         if !scene.lines.is_empty() {
@@ -302,9 +298,9 @@ impl Run<'_> {
         records_to_show(line.verb(), records).for_each(|record| table.row(record, &mut rows));
         records.iter().for_each(|record| self.views.update(record));
         out.push_str(&strip_time_column(&rows));
-        match (line.verb(), &line.why) {
-            ("expect", Some(why)) => {
-                out.push_str(&format!("{}\n", paragraph(why, "    holds: ", &" ".repeat(11))));
+        match (line.verb(), &line.reason) {
+            ("expect", Some(reason)) => {
+                out.push_str(&format!("{}\n", paragraph(reason, "    holds: ", &" ".repeat(11))));
             }
             ("expect", None) => out.push_str("    holds\n"),
             ("drop", _) => out.push_str("    the message is lost\n"),
@@ -316,8 +312,8 @@ impl Run<'_> {
 
 /// Returns the records to show for a line. For lines that cause many events, only the results are shown.
 fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item = &'a Record> {
-    let many = matches!(verb, "elect" | "settle" | "change" | "propose");
-    let comes_of_it = |event: &Event| match event {
+    let is_compound = matches!(verb, "elect" | "settle" | "change" | "propose");
+    let is_outcome = |event: &Event| match event {
         Event::VoteConfirm { .. }
         | Event::CoordElected { .. }
         | Event::CoordCommit { .. }
@@ -325,7 +321,7 @@ fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item 
         Event::LogWrite { from, .. } => *from > 0,
         _ => false,
     };
-    visible(records).filter(move |record| !many || comes_of_it(&record.event))
+    visible(records).filter(move |record| !is_compound || is_outcome(&record.event))
 }
 
 /// Filters out the test's own records, and sends that another record already describes.

@@ -55,13 +55,13 @@ impl ClusterView {
                 view.log = terms(entries);
             }
             Event::LogWrite { from, entries, .. } if *from > view.base => {
-                let kept = usize::try_from(from - view.base - 1).unwrap_or(usize::MAX);
-                view.log.truncate(kept);
+                let kept_count = usize::try_from(from - view.base - 1).unwrap_or(usize::MAX);
+                view.log.truncate(kept_count);
                 view.log.extend(terms(entries));
             }
             Event::LogCompact { upto } if *upto > view.base => {
-                let gone = usize::try_from(upto - view.base).unwrap_or(usize::MAX).min(view.log.len());
-                view.log.drain(..gone);
+                let compacted = usize::try_from(upto - view.base).unwrap_or(usize::MAX).min(view.log.len());
+                view.log.drain(..compacted);
                 view.base = *upto;
             }
             Event::Durable { term, voted_for, .. } => view.disk = (*term, *voted_for),
@@ -71,9 +71,9 @@ impl ClusterView {
 
     /// Returns one line for each server. Logs and disks are omitted if no server has any.
     pub fn lines(&self) -> Vec<String> {
-        let logs = self.servers.values().any(|view| view.base > 0 || !view.log.is_empty());
+        let show_logs = self.servers.values().any(|view| view.base > 0 || !view.log.is_empty());
         let line = |(server, view): (&Server, &ServerView)| {
-            let mut line = format!("{:<4}{}", server.to_string(), self.describe(*server, view, logs));
+            let mut line = format!("{:<4}{}", server.to_string(), self.describe(*server, view, show_logs));
             if self.durable && !self.scripted.contains(server) {
                 let (term, vote) = view.disk;
                 line = format!("{line:<58}  disk t{term} vote {}", name(vote));
@@ -96,7 +96,7 @@ impl ClusterView {
         })
     }
 
-    fn describe(&self, server: Server, view: &ServerView, logs: bool) -> String {
+    fn describe(&self, server: Server, view: &ServerView, show_logs: bool) -> String {
         let Some(state) = view.state.filter(|_| view.up) else { return "down".to_owned() };
         let leader = state.leader_id.filter(|leader| *leader != server);
         let role = match (state.role, leader) {
@@ -111,7 +111,7 @@ impl ClusterView {
             return format!("{line}controlled by the script");
         }
         line.push_str(&format!("vote {:<4}", name(state.voted_for)));
-        if logs {
+        if show_logs {
             let snapshot = if view.base > 0 { format!(" [{}]", view.base) } else { String::new() };
             let terms: String = view.log.iter().map(|term| format!(" {term}")).collect();
             let log = format!("{snapshot}{terms}");

@@ -24,10 +24,10 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
         let value = value.trim().to_owned();
         (!value.is_empty()).then(|| Setting { name: name.to_owned(), value, file: None })
     };
-    let mut found: Vec<Setting> =
+    let mut settings: Vec<Setting> =
         ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"].into_iter().filter_map(variable).take(1).collect();
-    let flags_are_set = !found.is_empty();
-    found.extend(variable("CARGO_BUILD_TARGET"));
+    let flags_are_set = !settings.is_empty();
+    settings.extend(variable("CARGO_BUILD_TARGET"));
     let home = environment("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
     // Cargo's home may be one of the folders above `root`.
@@ -38,34 +38,31 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
         let files = ["config", "config.toml"].map(|name| folder.join(name));
         let Some(file) = files.into_iter().find(|file| file.is_file()) else { continue };
         let text = tracecheck::text::read(&file).unwrap_or_default();
-        let in_file = settings_in(&text).into_iter();
-        let counts = |(name, _): &(String, String)| !(flags_are_set && name.ends_with("rustflags"));
-        found.extend(in_file.filter(counts).map(|(name, value)| Setting {
-            name,
-            value,
-            file: Some(file.clone()),
-        }));
+        let file_settings = settings_in(&text).into_iter();
+        let applies = |(name, _): &(String, String)| !(flags_are_set && name.ends_with("rustflags"));
+        let setting = |(name, value)| Setting { name, value, file: Some(file.clone()) };
+        settings.extend(file_settings.filter(applies).map(setting));
     }
-    found
+    settings
 }
 
 /// Returns the settings in a cargo configuration file that affect builds. Ignores a file that cannot be parsed: cargo
 /// reports it.
 fn settings_in(text: &str) -> Vec<(String, String)> {
     let Ok(file) = text.parse::<DocumentMut>() else { return Vec::new() };
-    let mut found = Vec::new();
-    let mut take = |name: String, item: Option<&Item>| {
-        found.extend(item.and_then(words).filter(|value| !value.is_empty()).map(|value| (name, value)));
+    let mut settings = Vec::new();
+    let mut add = |name: String, item: Option<&Item>| {
+        settings.extend(item.and_then(words).filter(|value| !value.is_empty()).map(|value| (name, value)));
     };
     let build = file.get("build");
     for key in ["rustflags", "target"] {
-        take(format!("build.{key}"), build.and_then(|build| build.get(key)));
+        add(format!("build.{key}"), build.and_then(|build| build.get(key)));
     }
     let targets = file.get("target").and_then(Item::as_table_like);
     for (name, target) in targets.into_iter().flat_map(|targets| targets.iter()) {
-        take(format!("target.{name}.rustflags"), target.get("rustflags"));
+        add(format!("target.{name}.rustflags"), target.get("rustflags"));
     }
-    found
+    settings
 }
 
 /// Returns a string or an array of strings as words separated by spaces.
@@ -81,24 +78,27 @@ fn words(item: &Item) -> Option<String> {
 pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> {
     let words: Vec<&str> = setting.value.split_whitespace().collect();
     // `-C panic=abort`, `-Cpanic=abort` and `--codegen panic=abort` are equivalent.
-    let has = |wanted: &str| words.iter().any(|word| word.trim_start_matches("-C") == wanted);
-    let begins = |wanted: &str| words.iter().any(|word| word.trim_start_matches("-C").starts_with(wanted));
-    let off = |name: &str| ["off", "no", "n", "false"].iter().any(|no| has(&format!("{name}={no}")));
+    let has_flag = |flag: &str| words.iter().any(|word| word.trim_start_matches("-C") == flag);
+    let has_prefix = |flag: &str| words.iter().any(|word| word.trim_start_matches("-C").starts_with(flag));
+    let is_disabled =
+        |name: &str| ["off", "no", "n", "false"].iter().any(|value| has_flag(&format!("{name}={value}")));
     if setting.name.to_lowercase().ends_with("target") {
         return Some((false, "so programs are built for that target and may not run on this machine"));
     }
-    if has("panic=abort") {
+    if has_flag("panic=abort") {
         return Some((true, "so a panic in your code would abort all runs at once, without a report"));
     }
-    if off("debug-assertions") || off("overflow-checks") {
+    if is_disabled("debug-assertions") || is_disabled("overflow-checks") {
         return Some((false, "so overflows and failed debug assertions in your code go unnoticed"));
     }
-    if begins("opt-level=0") {
+    if has_prefix("opt-level=0") {
         return Some((false, "so simulations take about eight times as long"));
     }
-    let denies =
+    let denies_warnings =
         words.windows(2).any(|pair| matches!(pair, ["-D" | "--deny" | "-F" | "--forbid", "warnings"]));
-    if denies || words.iter().any(|word| ["-Dwarnings", "-Fwarnings", "--deny=warnings"].contains(word)) {
+    if denies_warnings
+        || words.iter().any(|word| ["-Dwarnings", "-Fwarnings", "--deny=warnings"].contains(word))
+    {
         return Some((false, "so any warning in your code makes the build fail"));
     }
     None

@@ -3,7 +3,6 @@
 //! The lines depend only on the facts. An unknown fact never makes the check fail.
 
 use super::{Facts, Guarantee, Line, Location, build_settings};
-use std::path::Path;
 
 const GIB: u64 = 1 << 30;
 /// The peak memory needed by a first build or by a `soak` of all tests.
@@ -29,9 +28,10 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
     }
     lines.extend(check_build_settings(facts));
     // Omitted if there is nothing to report.
-    lines.extend(facts.held_for_review.iter().map(|what| {
+    lines.extend(facts.held_for_review.iter().map(|finding| {
         let remedy = "fix this before you submit. Your results here are not affected.";
-        Line::warn("your code", format!("The grader would hold this submission for review. {what}."), remedy)
+        let message = format!("The grader would hold this submission for review. {finding}.");
+        Line::warn("your code", message, remedy)
     }));
     lines.extend([check_git(facts.git.as_deref()), check_terminal(facts), check_guarantee(&facts.guarantee)]);
     lines
@@ -39,49 +39,53 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
 
 /// Returns the major and minor version: (1, 88) for `rustc 1.88.0 (…)`.
 fn parse_version(version: &str) -> Option<(u32, u32)> {
-    let version = version.split_whitespace().find(|word| word.starts_with(|c: char| c.is_ascii_digit()))?;
+    let version = version
+        .split_whitespace()
+        .find(|word| word.starts_with(|character: char| character.is_ascii_digit()))?;
     let mut parts = version.split(['.', '-']).map(str::parse);
     Some((parts.next()?.ok()?, parts.next()?.ok()?))
 }
 
 fn check_rust(facts: &Facts) -> Line {
-    let needed = facts.min_rust_version.as_deref();
-    let since = needed.map_or(String::new(), |needed| format!("; the course needs {needed} or later"));
-    for (name, said) in [("rustc", &facts.rustc), ("cargo", &facts.cargo)] {
+    let required = facts.min_rust_version.as_deref();
+    let requirement =
+        required.map_or(String::new(), |required| format!("; the course needs {required} or later"));
+    for (name, version) in [("rustc", &facts.rustc), ("cargo", &facts.cargo)] {
         let remedy = "install Rust from https://rustup.rs, then open a new terminal";
-        let Some(said) = said else {
-            return Line::fail("rust", format!("{name} is not in the PATH{since}."), format!("{remedy}."));
+        let Some(version) = version else {
+            let message = format!("{name} is not in the PATH{requirement}.");
+            return Line::fail("rust", message, format!("{remedy}."));
         };
-        let (Some(has), Some(needs)) = (parse_version(said), needed.and_then(parse_version)) else {
-            let sentence = format!("{said}: cannot tell whether this is new enough{since}.");
-            return Line::warn("rust", sentence, "run `rustup update` if the code does not compile.");
+        let (Some(actual), Some(minimum)) = (parse_version(version), required.and_then(parse_version)) else {
+            let message = format!("{version}: cannot tell whether this is new enough{requirement}.");
+            return Line::warn("rust", message, "run `rustup update` if the code does not compile.");
         };
-        if has < needs {
-            let sentence = format!("{said} is too old{since}.");
-            return Line::fail("rust", sentence, format!("run `rustup update`; without rustup, {remedy}."));
+        if actual < minimum {
+            let message = format!("{version} is too old{requirement}.");
+            return Line::fail("rust", message, format!("run `rustup update`; without rustup, {remedy}."));
         }
     }
-    let short = |said: &Option<String>| {
-        let words: Vec<&str> = said.as_deref().unwrap_or_default().split_whitespace().take(2).collect();
+    let short = |version: &Option<String>| {
+        let words: Vec<&str> = version.as_deref().unwrap_or_default().split_whitespace().take(2).collect();
         words.join(" ")
     };
-    Line::ok("rust", format!("{} and {}{since}.", short(&facts.rustc), short(&facts.cargo)))
+    Line::ok("rust", format!("{} and {}{requirement}.", short(&facts.rustc), short(&facts.cargo)))
 }
 
-fn check_location(place: &Location) -> Line {
-    match place {
+fn check_location(location: &Location) -> Line {
+    match location {
         Location::Course(parts) => Line::ok("course", format!("Found a course with {}.", parts.join(", "))),
-        Location::BrokenCourse(why) => {
+        Location::BrokenCourse(reason) => {
             let remedy = "fix the file, or restore it from your starter.";
-            Line::fail("course", format!("The course cannot be read: {why}."), remedy)
+            Line::fail("course", format!("The course cannot be read: {reason}."), remedy)
         }
         Location::OtherWorkspace => {
-            let sentence = "This Rust workspace is not a course: it has no labs/student-files.toml.";
-            Line::fail("course", sentence, "change to the course directory.")
+            let message = "This Rust workspace is not a course: it has no labs/student-files.toml.";
+            Line::fail("course", message, "change to the course directory.")
         }
         Location::NoWorkspace => {
-            let sentence = "There is no Cargo.toml in this directory or any parent directory.";
-            Line::fail("course", sentence, "change to the course directory.")
+            let message = "There is no Cargo.toml in this directory or any parent directory.";
+            Line::fail("course", message, "change to the course directory.")
         }
     }
 }
@@ -108,68 +112,62 @@ fn format_gib(bytes: u64) -> String {
 
 fn check_memory(facts: &Facts) -> Line {
     let Some(memory) = facts.memory else {
-        return Line::warn(
-            "memory",
-            "Cannot determine how much memory is available.",
-            "make sure about 2 GiB is free before the first build.",
-        );
+        let remedy = "make sure about 2 GiB is free before the first build.";
+        return Line::warn("memory", "Cannot determine how much memory is available.", remedy);
     };
-    let sentence = format!("{} of {} available", format_gib(memory.available), format_gib(memory.total));
+    let message = format!("{} of {} available", format_gib(memory.available), format_gib(memory.total));
     if memory.available >= RECOMMENDED_MEMORY {
-        return Line::ok("memory", format!("{sentence}."));
+        return Line::ok("memory", format!("{message}."));
     }
     Line::warn(
         "memory",
-        format!("{sentence}: the first build may be very slow, or be killed by the system."),
+        format!("{message}: the first build may be very slow, or be killed by the system."),
         "close other programs, or build with `cargo build -j 1`.",
     )
 }
 
 fn check_disk(facts: &Facts) -> Line {
     let Some((folder, free)) = &facts.disk else {
-        return Line::warn(
-            "disk",
-            "Cannot determine how much disk space is free.",
-            "make sure about 4 GiB is free.",
-        );
+        let remedy = "make sure about 4 GiB is free.";
+        return Line::warn("disk", "Cannot determine how much disk space is free.", remedy);
     };
-    let sentence = format!("{} free for builds in {}", format_gib(*free), folder.display());
+    let message = format!("{} free for builds in {}", format_gib(*free), folder.display());
     if *free >= RECOMMENDED_DISK {
-        return Line::ok("disk", format!("{sentence}."));
+        return Line::ok("disk", format!("{message}."));
     }
     let remedy = "free up some space (`cargo clean` in other projects), or set CARGO_TARGET_DIR to a directory on \
         another disk.";
     if *free < MIN_DISK {
-        return Line::fail("disk", format!("{sentence}: not enough for a build."), remedy);
+        return Line::fail("disk", format!("{message}: not enough for a build."), remedy);
     }
-    Line::warn("disk", format!("{sentence}: a full build may fill the disk."), remedy)
+    Line::warn("disk", format!("{message}: a full build may fill the disk."), remedy)
 }
 
 /// Returns a line for each harmful setting, or a single line if there is none.
 fn check_build_settings(facts: &Facts) -> Vec<Line> {
-    let place = |file: Option<&Path>| match file {
-        Some(file) => format!("in {}", file.display()),
-        None => "in the environment".to_owned(),
-    };
     let mut lines = Vec::new();
     for setting in &facts.settings {
-        let Some((fatal, harm)) = build_settings::harmful_effect(setting) else { continue };
-        let place = place(setting.file.as_deref());
-        let sentence = format!("{} is set to `{}` {place}, {harm}.", setting.name, setting.value);
-        let remedy = match &setting.file {
-            Some(_) => format!("remove {} from that file.", setting.name),
-            None => format!("unset {} while you work on the labs.", setting.name),
+        let Some((is_fatal, effect)) = build_settings::harmful_effect(setting) else { continue };
+        let (location, remedy) = match &setting.file {
+            Some(file) => {
+                (format!("in {}", file.display()), format!("remove {} from that file.", setting.name))
+            }
+            None => (
+                "in the environment".to_owned(),
+                format!("unset {} while you work on the labs.", setting.name),
+            ),
         };
-        let line = if fatal { Line::fail } else { Line::warn };
-        lines.push(line("build", sentence, remedy));
+        let message = format!("{} is set to `{}` {location}, {effect}.", setting.name, setting.value);
+        let line = if is_fatal { Line::fail } else { Line::warn };
+        lines.push(line("build", message, remedy));
     }
     if lines.is_empty() {
         let names: Vec<&str> = facts.settings.iter().map(|setting| setting.name.as_str()).collect();
-        let sentence = match &names[..] {
+        let message = match &names[..] {
             [] => "No external build settings.".to_owned(),
             names => format!("{}: set, but harmless.", names.join(", ")),
         };
-        lines.push(Line::ok("build", sentence));
+        lines.push(Line::ok("build", message));
     }
     lines
 }
@@ -187,10 +185,8 @@ fn check_git(git: Option<&str>) -> Line {
 
 fn check_terminal(facts: &Facts) -> Line {
     let Some(terminal) = facts.terminal else {
-        return Line::ok(
-            "terminal",
-            "Output is not a terminal, so colours and interactive prompts are disabled.",
-        );
+        let message = "Output is not a terminal, so colours and interactive prompts are disabled.";
+        return Line::ok("terminal", message);
     };
     let colors = if terminal.colors { "with colours" } else { "without colours" };
     match terminal.columns {
@@ -211,22 +207,19 @@ fn check_guarantee(guarantee: &Guarantee) -> Line {
             return Line::warn("guarantee", "Unknown: the test program has not been built yet.", build);
         }
         Guarantee::BuildFailed => {
-            let sentence = "Unknown: the test program cannot be built.";
-            return Line::warn("guarantee", sentence, "fix the errors above, then run this command again.");
+            let message = "Unknown: the test program cannot be built.";
+            return Line::warn("guarantee", message, "fix the errors above, then run this command again.");
         }
         Guarantee::NoResponse { fresh: true } => {
-            let sentence = "Unknown: the test program does not report whether runs are reproducible. \
+            let message = "Unknown: the test program does not report whether runs are reproducible. \
                 Non-reproducible runs are still detected.";
-            return Line::warn(
-                "guarantee",
-                sentence,
-                "do not use the clock, threads or hash map iteration order in your code.",
-            );
+            let remedy = "do not use the clock, threads or hash map iteration order in your code.";
+            return Line::warn("guarantee", message, remedy);
         }
         Guarantee::NoResponse { fresh: false } => {
-            let sentence = "Unknown: the test program does not report whether runs are reproducible. It may be out \
+            let message = "Unknown: the test program does not report whether runs are reproducible. It may be out \
                 of date.";
-            return Line::warn("guarantee", sentence, build);
+            return Line::warn("guarantee", message, build);
         }
         Guarantee::Known(line) => line,
     };
@@ -239,10 +232,11 @@ fn check_guarantee(guarantee: &Guarantee) -> Line {
         ("the iteration order of hash maps", line.hash_order),
         ("threads", line.threads),
     ];
-    let open: Vec<&str> = guarded.iter().filter(|(_, guarded)| !guarded).map(|(name, _)| *name).collect();
-    let remedy = match &open[..] {
+    let unprotected: Vec<&str> =
+        guarded.iter().filter(|(_, guarded)| !guarded).map(|(name, _)| *name).collect();
+    let remedy = match &unprotected[..] {
         [] => "if a run is not reproducible, the cause lies outside the simulation.".to_owned(),
-        open => format!("do not use these in your code on this machine: {}.", open.join(", ")),
+        unprotected => format!("do not use these in your code on this machine: {}.", unprotected.join(", ")),
     };
     Line::warn("guarantee", line.sentence.clone(), remedy)
 }

@@ -97,8 +97,8 @@ pub enum Guarantee {
 impl Facts {
     /// Gathers the facts. With `build`, builds the test program first so that it can be asked for its guarantee.
     pub fn gather(build: bool) -> Facts {
-        let here = Workspace::current();
-        let root = here.as_ref().ok().map(|workspace| workspace.root.as_path());
+        let workspace = Workspace::current();
+        let root = workspace.as_ref().ok().map(|workspace| workspace.root.as_path());
         let tool = |variable: &str, name: &str| {
             version(std::env::var_os(variable).as_deref().unwrap_or_else(|| name.as_ref()))
         };
@@ -126,11 +126,11 @@ impl Facts {
                 std::env::var(name).ok()
             }),
             git: version("git".as_ref()),
-            location: location(&here),
+            location: location(&workspace),
             held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
             terminal,
-            guarantee: match (&here, &target) {
-                (Ok(here), Some(target)) => guarantee(here, target, build),
+            guarantee: match (&workspace, &target) {
+                (Ok(workspace), Some(target)) => guarantee(workspace, target, build),
                 _ => Guarantee::NotBuilt,
             },
         }
@@ -151,8 +151,8 @@ fn min_rust_version(root: &Path) -> Option<String> {
     package.get("rust-version").and_then(Item::as_str).map(str::to_owned)
 }
 
-fn location(here: &Result<Workspace, CliError>) -> Location {
-    let root = match here {
+fn location(workspace: &Result<Workspace, CliError>) -> Location {
+    let root = match workspace {
         Ok(workspace) => &workspace.root,
         // This exit code means that there is no workspace.
         Err(error) if error.code == 2 => return Location::NoWorkspace,
@@ -200,11 +200,6 @@ fn guarantee(workspace: &Workspace, target: &Path, build: bool) -> Guarantee {
 fn query_guarantee(program: &Binary) -> Option<GuaranteeLine> {
     let mut command = program.command("guarantee");
     command.stderr(Stdio::null());
-    let mut answer = None;
-    let _ = program.messages(command, |message| {
-        if let Line::Guarantee(line) = message {
-            answer = Some(line);
-        }
-    });
-    answer
+    let extract = |line: &Line| if let Line::Guarantee(line) = line { Some(line.clone()) } else { None };
+    program.query(command, "report its guarantee", extract).ok()
 }

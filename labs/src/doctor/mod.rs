@@ -50,22 +50,22 @@ pub struct Line {
     /// The severity.
     pub health: Health,
     /// What was found, and what it means: one or more sentences.
-    pub sentence: String,
+    pub message: String,
     /// What to do about it, as a sentence.
     pub remedy: Option<String>,
 }
 
 impl Line {
-    fn ok(name: &'static str, sentence: impl Into<String>) -> Line {
-        Line { name, health: Health::Ok, sentence: sentence.into(), remedy: None }
+    fn ok(name: &'static str, message: impl Into<String>) -> Line {
+        Line { name, health: Health::Ok, message: message.into(), remedy: None }
     }
 
-    fn warn(name: &'static str, sentence: impl Into<String>, remedy: impl Into<String>) -> Line {
-        Line { name, health: Health::Warn, sentence: sentence.into(), remedy: Some(remedy.into()) }
+    fn warn(name: &'static str, message: impl Into<String>, remedy: impl Into<String>) -> Line {
+        Line { name, health: Health::Warn, message: message.into(), remedy: Some(remedy.into()) }
     }
 
-    fn fail(name: &'static str, sentence: impl Into<String>, remedy: impl Into<String>) -> Line {
-        Line { health: Health::Fail, ..Line::warn(name, sentence, remedy) }
+    fn fail(name: &'static str, message: impl Into<String>, remedy: impl Into<String>) -> Line {
+        Line { health: Health::Fail, ..Line::warn(name, message, remedy) }
     }
 }
 
@@ -73,20 +73,17 @@ impl Line {
 pub fn main(arguments: &DoctorArguments) -> Result<ExitCode, CliError> {
     let lines = diagnose(&Facts::gather(arguments.build));
     print!("{}", render(&lines));
-    Ok(match lines.iter().map(|line| line.health).max() {
-        Some(Health::Fail) => ExitCode::from(1),
-        _ => ExitCode::SUCCESS,
-    })
+    Ok(ExitCode::from(u8::from(lines.iter().any(|line| line.health == Health::Fail))))
 }
 
 /// Renders the lines, followed by a summary.
 pub fn render(lines: &[Line]) -> String {
     let mut out = String::new();
-    let mut add = |head: &str, text: &str| {
-        out.push_str(&format!("{}\n", paragraph(text, head, &" ".repeat(INDENT))));
+    let mut add = |prefix: &str, text: &str| {
+        out.push_str(&format!("{}\n", paragraph(text, prefix, &" ".repeat(INDENT))));
     };
     for line in lines {
-        add(&format!("{:<13}{:<8}", line.name, line.health.label()), &line.sentence);
+        add(&format!("{:<13}{:<8}", line.name, line.health.label()), &line.message);
         if let Some(remedy) = &line.remedy {
             add(&format!("{:13}to do   ", ""), remedy);
         }
@@ -96,18 +93,18 @@ pub fn render(lines: &[Line]) -> String {
     out
 }
 
-fn summary(fails: usize, warns: usize) -> String {
+fn summary(failures: usize, warning_count: usize) -> String {
     let problems = |count: usize| match count {
         1 => "1 problem is".to_owned(),
         count => format!("{count} problems are"),
     };
-    let warnings = match warns {
+    let warnings = match warning_count {
         0 => String::new(),
         1 => " 1 warning.".to_owned(),
-        warns => format!(" {warns} warnings."),
+        warning_count => format!(" {warning_count} warnings."),
     };
-    match fails {
+    match failures {
         0 => format!("This machine is ready for the labs.{warnings}"),
-        fails => format!("The labs cannot run here until {} fixed.{warnings}", problems(fails)),
+        failures => format!("The labs cannot run here until {} fixed.{warnings}", problems(failures)),
     }
 }

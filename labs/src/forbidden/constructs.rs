@@ -29,16 +29,16 @@ const LINKER_ATTRIBUTES: &[&str] = &[
 ];
 const USE_ORDINARY_RUST: &str = "ordinary Rust is enough here";
 
-pub(super) fn scan(tokens: &TokenStream, found: &mut Findings) {
+pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
     let mut traits = Traits::default();
-    scan_tokens(tokens, found, &mut traits);
-    for (name, at) in &traits.with_assoc_type {
+    scan_tokens(tokens, findings, &mut traits);
+    for (name, span) in &traits.with_assoc_type {
         if traits.blanket.contains(name) {
-            let what = format!(
+            let problem = format!(
                 "`dyn {name}` sets an associated type of a blanket-implemented trait, which allows conversion \
                  between arbitrary types"
             );
-            found.forbid(*at, what, USE_ORDINARY_RUST);
+            findings.forbid(*span, problem, USE_ORDINARY_RUST);
         }
     }
 }
@@ -51,22 +51,23 @@ struct Traits {
     with_assoc_type: Vec<(String, Span)>,
 }
 
-fn scan_tokens(tokens: &TokenStream, found: &mut Findings, traits: &mut Traits) {
+fn scan_tokens(tokens: &TokenStream, findings: &mut Findings, traits: &mut Traits) {
     let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
-    for (at, token) in tokens.iter().enumerate() {
-        let (before, rest) = (&tokens[..at], &tokens[at + 1..]);
+    for (index, token) in tokens.iter().enumerate() {
+        let before = &tokens[..index];
+        let rest = &tokens[index + 1..];
         match token {
             TokenTree::Group(group) => {
                 let is_attribute = group.delimiter() == Delimiter::Bracket
-                    && matches!(before, [.., sign] if is_punct(Some(sign), '#') || is_punct(Some(sign), '!'));
+                    && matches!(before, [.., punct] if is_punct(Some(punct), '#') || is_punct(Some(punct), '!'));
                 if is_attribute {
-                    check_attribute(group, found);
+                    check_attribute(group, findings);
                 }
-                scan_tokens(&group.stream(), found, traits);
+                scan_tokens(&group.stream(), findings, traits);
             }
-            TokenTree::Ident(word) => check_keyword(word, before, rest, found, traits),
-            TokenTree::Punct(sign) if sign.as_char() == '&' => {
-                check_nested_reference(sign.span(), rest, found)
+            TokenTree::Ident(word) => check_keyword(word, before, rest, findings, traits),
+            TokenTree::Punct(punct) if punct.as_char() == '&' => {
+                check_nested_reference(punct.span(), rest, findings)
             }
             TokenTree::Punct(_) | TokenTree::Literal(_) => {}
         }
@@ -77,34 +78,28 @@ fn check_keyword(
     word: &Ident,
     before: &[TokenTree],
     rest: &[TokenTree],
-    found: &mut Findings,
+    findings: &mut Findings,
     traits: &mut Traits,
 ) {
-    let at = word.span();
+    let span = word.span();
     let is_lifetime = is_punct(before.last(), '\'');
     match word.to_string().as_str() {
-        "unsafe" => found.forbid(
-            at,
-            "`unsafe` can change any memory, including memory used by the tests".to_owned(),
-            USE_ORDINARY_RUST,
-        ),
-        "extern" => found.forbid(
-            at,
-            "`extern` calls code outside Rust or renames a crate".to_owned(),
-            "import with `use`",
-        ),
+        "unsafe" => {
+            let problem = "`unsafe` can change any memory, including memory used by the tests";
+            findings.forbid(span, problem, USE_ORDINARY_RUST);
+        }
+        "extern" => {
+            findings.forbid(span, "`extern` calls code outside Rust or renames a crate", "import with `use`")
+        }
         "static" if !is_lifetime && !is_constant_table(rest) => {
-            let what = "`static` creates state that all servers share".to_owned();
-            found.forbid(
-                at,
-                what,
-                "store it in the server, which is passed to every function; use `const` for a fixed value",
-            );
+            let advice =
+                "store it in the server, which is passed to every function; use `const` for a fixed value";
+            findings.forbid(span, "`static` creates state that all servers share", advice);
         }
         "mod" if is_punct(rest.get(1), ';') => {
             let name = rest[0].to_string();
-            let what = format!("`mod {name};` includes another file, which is not submitted");
-            found.forbid(at, what, "write the module in this file as `mod name { … }`");
+            let problem = format!("`mod {name};` includes another file, which is not submitted");
+            findings.forbid(span, problem, "write the module in this file as `mod name { … }`");
         }
         "dyn" => {
             let end = rest.iter().position(|token| is_punct(Some(token), '<'));
@@ -112,11 +107,11 @@ fn check_keyword(
                 .iter()
                 .skip_while(|token| !is_punct(Some(token), '<'))
                 .take_while(|token| !is_punct(Some(token), '>'));
-            let chooses = arguments.filter(|token| is_punct(Some(token), '=')).count() > 0;
+            let sets_type = arguments.filter(|token| is_punct(Some(token), '=')).count() > 0;
             if let Some(TokenTree::Ident(name)) =
-                end.and_then(|end| rest.get(end.checked_sub(1)?)).filter(|_| chooses)
+                end.and_then(|end| rest.get(end.checked_sub(1)?)).filter(|_| sets_type)
             {
-                traits.with_assoc_type.push((unraw(name), at));
+                traits.with_assoc_type.push((unraw(name), span));
             }
         }
         "impl" if is_punct(rest.first(), '<') => traits.blanket.extend(blanket_impl_trait(rest)),
@@ -130,20 +125,20 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
         |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
     )?;
     let word = |token: &TokenTree| if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None };
-    let place = rest[..body].iter().position(|token| word(token).is_some_and(|word| word == "for"))?;
-    let subject = word(rest.get(place + 1)?)?;
+    let for_index = rest[..body].iter().position(|token| word(token).is_some_and(|word| word == "for"))?;
+    let subject = word(rest.get(for_index + 1)?)?;
     let mut depth = 0;
     let mut end_of_parameters = 0;
-    for (at, token) in rest[..place].iter().enumerate() {
+    for (index, token) in rest[..for_index].iter().enumerate() {
         depth += i32::from(is_punct(Some(token), '<')) - i32::from(is_punct(Some(token), '>'));
         if depth == 0 {
-            end_of_parameters = at;
+            end_of_parameters = index;
             break;
         }
     }
     let is_parameter = rest[..end_of_parameters].iter().filter_map(word).any(|name| name == subject);
-    let ends = rest.get(place + 2).and_then(word).is_none_or(|next| next == "where");
-    (is_parameter && ends).then(|| rest.get(end_of_parameters + 1).and_then(word)).flatten()
+    let is_complete = rest.get(for_index + 2).and_then(word).is_none_or(|next| next == "where");
+    (is_parameter && is_complete).then(|| rest.get(end_of_parameters + 1).and_then(word)).flatten()
 }
 
 /// Returns whether a `static` is a constant table: not `mut`, and made of plain values.
@@ -151,7 +146,7 @@ fn is_constant_table(rest: &[TokenTree]) -> bool {
     let kind = rest.iter().take_while(|token| !is_punct(Some(token), '=')).skip(1);
     fn plain_type(token: &TokenTree) -> bool {
         match token {
-            TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|one| word == one),
+            TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|name| word == name),
             TokenTree::Group(group) => group.stream().into_iter().all(|token| plain_type(&token)),
             TokenTree::Punct(_) | TokenTree::Literal(_) => true,
         }
@@ -160,7 +155,7 @@ fn is_constant_table(rest: &[TokenTree]) -> bool {
 }
 
 /// Finds `&'a &'b`, with or without `mut`.
-fn check_nested_reference(at: Span, rest: &[TokenTree], found: &mut Findings) {
+fn check_nested_reference(span: Span, rest: &[TokenTree], findings: &mut Findings) {
     let words: Vec<String> =
         rest.iter().take(7).map(ToString::to_string).filter(|word| word != "mut").collect();
     if let [first, outer, second, third, inner, ..] = &words[..]
@@ -168,32 +163,27 @@ fn check_nested_reference(at: Span, rest: &[TokenTree], found: &mut Findings) {
         && outer != inner
         && inner != "static"
     {
-        let what = format!("`&'{outer} &'{inner}` can make a reference outlive its value");
-        found.forbid(at, what, "omit the lifetimes, or pass only the inner reference");
+        let problem = format!("`&'{outer} &'{inner}` can make a reference outlive its value");
+        findings.forbid(span, problem, "omit the lifetimes, or pass only the inner reference");
     }
 }
 
-fn check_attribute(group: &Group, found: &mut Findings) {
+fn check_attribute(group: &Group, findings: &mut Findings) {
     let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
-    for (at, token) in tokens.iter().enumerate() {
+    for (index, token) in tokens.iter().enumerate() {
         match token {
             // `#[cfg_attr(…, path = "…")]` and `#[unsafe(no_mangle)]`.
-            TokenTree::Group(inner) => check_attribute(inner, found),
-            TokenTree::Ident(word) if word == "path" && at == 0 && is_punct(tokens.get(1), '=') => {
-                found.forbid(
-                    word.span(),
-                    "`#[path]` includes another file, which is not submitted".to_owned(),
-                    "move its contents into this file",
-                );
+            TokenTree::Group(inner) => check_attribute(inner, findings),
+            TokenTree::Ident(word) if word == "path" && index == 0 && is_punct(tokens.get(1), '=') => {
+                let problem = "`#[path]` includes another file, which is not submitted";
+                findings.forbid(word.span(), problem, "move its contents into this file");
             }
             TokenTree::Ident(word)
-                if LINKER_ATTRIBUTES.iter().any(|one| word == one) && !is_punct(tokens.get(at + 1), ':') =>
+                if LINKER_ATTRIBUTES.iter().any(|name| word == name)
+                    && !is_punct(tokens.get(index + 1), ':') =>
             {
-                found.forbid(
-                    word.span(),
-                    format!("`{word}` replaces part of the program that runs the tests"),
-                    "remove the attribute",
-                );
+                let problem = format!("`{word}` replaces part of the program that runs the tests");
+                findings.forbid(word.span(), problem, "remove the attribute");
             }
             _ => {}
         }

@@ -3,7 +3,7 @@
 /// The message for any path that starts with one of these prefixes.
 pub(super) struct Entry {
     pub(super) paths: &'static [&'static str],
-    pub(super) does: &'static str,
+    pub(super) problem: &'static str,
     pub(super) instead: &'static str,
 }
 
@@ -14,7 +14,7 @@ const STORE_IN_SERVER: &str = "store it in the server, which is passed to every 
 pub(super) const FORBIDDEN: &[Entry] = &[
     Entry {
         paths: &["std::fs", "std::os", "tokio::fs", "labrpc::real"],
-        does: "accesses files, which outlive crashes and runs",
+        problem: "accesses files, which outlive crashes and runs",
         instead: "to make data durable, use Raft's `Effect::Write` or the server's disk",
     },
     Entry {
@@ -26,37 +26,37 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "include_str!",
             "include_bytes!",
         ],
-        does: "includes another file, which is not submitted",
+        problem: "includes another file, which is not submitted",
         instead: "move its contents into this file",
     },
     Entry {
         paths: &["std::net", "tokio::net", "labrpc::tcp", "tarpc::serde_transport"],
-        does: "opens connections outside the simulated network",
+        problem: "opens connections outside the simulated network",
         instead: "use the kit's RPCs to reach other servers",
     },
     Entry {
         paths: &["std::process", "tokio::process", "tokio::signal"],
-        does: "starts or ends programs, and could terminate the test program itself",
+        problem: "starts or ends programs, and could terminate the test program itself",
         instead: "return an error, or panic: panics are reported per server",
     },
     Entry {
         paths: &["std::thread", "tokio::runtime", "tokio::task::spawn_blocking"],
-        does: "starts or stops threads, but a server has only one",
+        problem: "starts or stops threads, but a server has only one",
         instead: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs neither",
     },
     Entry {
         paths: &["std::thread_local!", "thread_local!", "tokio::task_local!", "tokio::task::LocalKey"],
-        does: "creates state that all servers share",
+        problem: "creates state that all servers share",
         instead: STORE_IN_SERVER,
     },
     Entry {
         paths: &["std::env", "std::env!", "std::option_env!", "env!", "option_env!"],
-        does: "reads the machine's environment, which differs on the grading machine",
+        problem: "reads the machine's environment, which differs on the grading machine",
         instead: "pass the value as an argument",
     },
     Entry {
         paths: &["std::arch", "std::alloc::GlobalAlloc", "std::alloc::System"],
-        does: "depends on the processor or the memory allocator",
+        problem: "depends on the processor or the memory allocator",
         instead: "ordinary Rust is fast enough here",
     },
     Entry {
@@ -73,7 +73,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "tokio::io::stdout",
             "tokio::io::stderr",
         ],
-        does: "prints output that the trace does not record",
+        problem: "prints output that the trace does not record",
         instead: "call `println!` without a path, which uses the kit's version",
     },
     Entry {
@@ -84,7 +84,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "std::panic::take_hook",
             "std::panic::update_hook",
         ],
-        does: "hides panics from the tests",
+        problem: "hides panics from the tests",
         instead: "return an error if an operation can fail",
     },
     Entry {
@@ -102,12 +102,12 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "tracing::Dispatch",
             "tracing::Subscriber",
         ],
-        does: "writes or diverts the trace used to judge the run",
+        problem: "writes or diverts the trace used to judge the run",
         instead: LEAVE_TO_KIT,
     },
     Entry {
         paths: &["tokio::world", "tokio::inner"],
-        does: "changes which server a task belongs to",
+        problem: "changes which server a task belongs to",
         instead: LEAVE_TO_KIT,
     },
 ];
@@ -123,12 +123,12 @@ pub(super) const SUSPICIOUS: &[Entry] = &[
             "std::string::String::leak",
             "std::vec::Vec::leak",
         ],
-        does: "never frees memory",
+        problem: "never frees memory",
         instead: "store the value in the server",
     },
     Entry {
         paths: &["std::mem::forget"],
-        does: "is rarely needed here",
+        problem: "is rarely needed here",
         instead: "check whether ordinary code would do",
     },
 ];
@@ -137,14 +137,14 @@ pub(super) const SUSPICIOUS: &[Entry] = &[
 /// of them are used.
 pub(super) fn contains_forbidden(path: &[String]) -> bool {
     let prefix = format!("{}::", path.join("::"));
-    FORBIDDEN.iter().flat_map(|entry| entry.paths).any(|refused| refused.starts_with(&prefix))
+    FORBIDDEN.iter().flat_map(|entry| entry.paths).any(|forbidden| forbidden.starts_with(&prefix))
 }
 
 /// Returns the entry for this path or one of its prefixes.
 pub(super) fn find(list: &'static [Entry], path: &[String]) -> Option<&'static Entry> {
-    let begins = |refused: &str| {
+    let is_prefix = |forbidden: &str| {
         let mut segments = path.iter();
-        refused.split("::").all(|segment| segments.next().is_some_and(|own| own == segment))
+        forbidden.split("::").all(|segment| segments.next().is_some_and(|actual| actual == segment))
     };
-    list.iter().find(|entry| entry.paths.iter().any(|refused| begins(refused)))
+    list.iter().find(|entry| entry.paths.iter().any(|forbidden| is_prefix(forbidden)))
 }

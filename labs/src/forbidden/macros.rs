@@ -8,42 +8,42 @@ use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 /// A macro call with more names than this is treated as data.
 const MAX_NAMES: usize = 64;
 
-pub(super) fn scan(names: &Names, tokens: &TokenStream, found: &mut Findings) {
-    let joins = builds_paths(tokens);
-    check_calls(names, tokens, joins, found);
+pub(super) fn scan(names: &Names, tokens: &TokenStream, findings: &mut Findings) {
+    let joins_paths = builds_paths(tokens);
+    check_calls(names, tokens, joins_paths, findings);
 }
 
 /// Returns whether a macro in the file contains `$a::` or `::$a`.
 fn builds_paths(tokens: &TokenStream) -> bool {
     let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
-    (0..tokens.len()).any(|at| {
-        let rest = &tokens[at..];
+    (0..tokens.len()).any(|index| {
+        let rest = &tokens[index..];
         match rest {
             [TokenTree::Group(group), ..] => builds_paths(&group.stream()),
-            [sign, TokenTree::Ident(word), after @ ..] if is_punct(Some(sign), '$') && word != "crate" => {
+            [punct, TokenTree::Ident(word), after @ ..] if is_punct(Some(punct), '$') && word != "crate" => {
                 is_path_separator(after)
             }
-            [_, _, sign, ..] => is_path_separator(rest) && is_punct(Some(sign), '$'),
+            [_, _, punct, ..] => is_path_separator(rest) && is_punct(Some(punct), '$'),
             _ => false,
         }
     })
 }
 
-fn check_calls(names: &Names, tokens: &TokenStream, joins: bool, found: &mut Findings) {
+fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings: &mut Findings) {
     let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
-    for (at, token) in tokens.iter().enumerate() {
+    for (index, token) in tokens.iter().enumerate() {
         let TokenTree::Group(group) = token else { continue };
-        check_calls(names, &group.stream(), joins, found);
-        match &tokens[..at] {
-            [.., TokenTree::Ident(name), sign]
-                if joins && is_punct(Some(sign), '!') && names.defined.contains(&unraw(name)) =>
+        check_calls(names, &group.stream(), joins_paths, findings);
+        match &tokens[..index] {
+            [.., TokenTree::Ident(name), punct]
+                if joins_paths && is_punct(Some(punct), '!') && names.defined.contains(&unraw(name)) =>
             {
                 let mut words = Vec::new();
                 collect_idents(&group.stream(), &mut words);
-                check_pairs(names, &words, found);
+                check_pairs(names, &words, findings);
             }
-            [.., sign] if is_punct(Some(sign), '#') && group.delimiter() == Delimiter::Bracket => {
-                check_attribute_strings(names, group.stream(), found)
+            [.., punct] if is_punct(Some(punct), '#') && group.delimiter() == Delimiter::Bracket => {
+                check_attribute_strings(names, group.stream(), findings)
             }
             _ => {}
         }
@@ -61,16 +61,16 @@ fn collect_idents(tokens: &TokenStream, words: &mut Vec<Ident>) {
 }
 
 /// Checks every pair of names, because the macro may join any two.
-fn check_pairs(names: &Names, words: &[Ident], found: &mut Findings) {
+fn check_pairs(names: &Names, words: &[Ident], findings: &mut Findings) {
     for first in words {
         for second in words {
-            names.check_all(&[unraw(first), unraw(second)], second.span(), found);
+            names.check_all(&[unraw(first), unraw(second)], second.span(), findings);
         }
     }
 }
 
 /// Checks attributes such as `#[serde(default = "std::env::temp_dir")]`, which calls that function.
-fn check_attribute_strings(names: &Names, attribute: TokenStream, found: &mut Findings) {
+fn check_attribute_strings(names: &Names, attribute: TokenStream, findings: &mut Findings) {
     let mut tokens = attribute.into_iter();
     let (Some(TokenTree::Ident(name)), Some(TokenTree::Group(arguments))) = (tokens.next(), tokens.next())
     else {
@@ -84,6 +84,6 @@ fn check_attribute_strings(names: &Names, attribute: TokenStream, found: &mut Fi
         let code = literal.to_string().trim_matches(['"', 'r', '#']).to_owned();
         let path: Vec<String> =
             code.split("::").map(|word| word.trim().trim_start_matches("r#").to_owned()).collect();
-        names.check_all(&path, literal.span(), found);
+        names.check_all(&path, literal.span(), findings);
     }
 }

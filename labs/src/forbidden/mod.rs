@@ -46,45 +46,45 @@ impl std::fmt::Display for Finding {
 /// Returns the forbidden constructs in the file at `path`, ordered by line. The path is relative to the workspace root,
 /// with `/` as the separator.
 pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
-    scan(path, text).refused.into_values().collect()
+    scan(path, text).forbidden.into_values().collect()
 }
 
 /// Returns constructs that have legitimate uses, but that a reviewer should check.
 pub fn find_suspicious(path: &str, text: &str) -> Vec<Finding> {
-    scan(path, text).noted.into_values().collect()
+    scan(path, text).suspicious.into_values().collect()
 }
 
 /// Findings by location, at most one per location.
 #[derive(Default)]
 struct Findings {
-    refused: BTreeMap<(usize, usize), Finding>,
-    noted: BTreeMap<(usize, usize), Finding>,
+    forbidden: BTreeMap<(usize, usize), Finding>,
+    suspicious: BTreeMap<(usize, usize), Finding>,
 }
 
 impl Findings {
-    fn forbid(&mut self, at: Span, what: String, instead: &'static str) {
-        let found = finding_at(at, what, instead);
-        self.refused.entry((found.line, found.column)).or_insert(found);
+    fn forbid(&mut self, span: Span, problem: impl Into<String>, advice: &'static str) {
+        let finding = finding_at(span, problem.into(), advice);
+        self.forbidden.entry((finding.line, finding.column)).or_insert(finding);
     }
 
-    fn flag(&mut self, at: Span, what: String, instead: &'static str) {
-        let found = finding_at(at, what, instead);
-        self.noted.entry((found.line, found.column)).or_insert(found);
+    fn flag(&mut self, span: Span, problem: String, advice: &'static str) {
+        let finding = finding_at(span, problem, advice);
+        self.suspicious.entry((finding.line, finding.column)).or_insert(finding);
     }
 }
 
-fn finding_at(at: Span, what: String, instead: &'static str) -> Finding {
-    let start = at.start();
-    Finding { line: start.line, column: start.column + 1, what, instead }
+fn finding_at(span: Span, problem: String, advice: &'static str) -> Finding {
+    let start = span.start();
+    Finding { line: start.line, column: start.column + 1, what: problem, instead: advice }
 }
 
 fn scan(path: &str, text: &str) -> Findings {
-    let mut found = Findings::default();
-    let Ok(tokens) = text.parse::<TokenStream>() else { return found };
+    let mut findings = Findings::default();
+    let Ok(tokens) = text.parse::<TokenStream>() else { return findings };
     let tokens = test_code::strip(tokens);
     let names = Names::collect(path, &tokens);
-    constructs::scan(&tokens, &mut found);
-    names.scan(&tokens, &mut found);
-    macros::scan(&names, &tokens, &mut found);
-    found
+    constructs::scan(&tokens, &mut findings);
+    names.scan(&tokens, &mut findings);
+    macros::scan(&names, &tokens, &mut findings);
+    findings
 }

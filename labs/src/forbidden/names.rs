@@ -31,9 +31,9 @@ pub(super) struct Names {
 
 struct Import {
     path: Vec<String>,
-    at: Span,
+    span: Span,
     name: String,
-    is_all: bool,
+    is_glob: bool,
     is_public: bool,
 }
 
@@ -54,7 +54,7 @@ impl Names {
         names.aliases = names
             .imports
             .iter()
-            .filter(|import| !import.is_all)
+            .filter(|import| !import.is_glob)
             .map(|import| (import.name.clone(), import.path.clone()))
             .collect();
         names
@@ -62,42 +62,44 @@ impl Names {
 
     fn gather(&mut self, tokens: &TokenStream) {
         let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
-        for (at, token) in tokens.iter().enumerate() {
+        for (index, token) in tokens.iter().enumerate() {
             match token {
                 TokenTree::Group(group) => self.gather(&group.stream()),
                 // `impl Trait + use<'a>` is not an import.
-                TokenTree::Ident(word) if word == "use" && !is_punct(tokens.get(at + 1), '<') => {
-                    let tree = tokens[at + 1..].iter().take_while(|token| !is_punct(Some(token), ';'));
-                    let is_public = at > 0 && follows_pub(&tokens[..at]);
+                TokenTree::Ident(word) if word == "use" && !is_punct(tokens.get(index + 1), '<') => {
+                    let tree = tokens[index + 1..].iter().take_while(|token| !is_punct(Some(token), ';'));
+                    let is_public = index > 0 && follows_pub(&tokens[..index]);
                     self.import(&tree.cloned().collect::<Vec<_>>(), &[], is_public);
                 }
                 TokenTree::Ident(word)
                     if ["fn", "mod", "struct", "enum", "trait", "type"].iter().any(|kind| word == kind) =>
                 {
-                    self.defined.extend(tokens.get(at + 1).and_then(name));
+                    self.defined.extend(tokens.get(index + 1).and_then(name));
                 }
                 TokenTree::Ident(word) if word == "macro_rules" => {
-                    self.defined.extend(tokens.get(at + 2).and_then(name))
+                    self.defined.extend(tokens.get(index + 2).and_then(name))
                 }
                 _ => {}
             }
         }
     }
 
-    /// Collects the imports in a use tree whose path prefix is `above`.
-    fn import(&mut self, tree: &[TokenTree], above: &[String], is_public: bool) {
+    /// Collects the imports in a use tree whose path prefix is `prefix`.
+    fn import(&mut self, tree: &[TokenTree], prefix: &[String], is_public: bool) {
         for branch in tree.split(|token| is_punct(Some(token), ',')) {
-            let mut path = above.to_vec();
+            let mut path = prefix.to_vec();
             let mut renamed = None;
-            let (mut last, mut is_all, mut was_as) = (None, false, false);
+            let mut last = None;
+            let mut is_glob = false;
+            let mut after_as = false;
             for token in branch {
                 match token {
                     TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
                         self.import(&group.stream().into_iter().collect::<Vec<_>>(), &path, is_public);
                         last = None;
                     }
-                    TokenTree::Ident(word) if word == "as" => was_as = true,
-                    TokenTree::Ident(word) if was_as => renamed = Some(unraw(word)),
+                    TokenTree::Ident(word) if word == "as" => after_as = true,
+                    TokenTree::Ident(word) if after_as => renamed = Some(unraw(word)),
                     TokenTree::Ident(word) => {
                         last = Some(word.span());
                         // `std::io::{self}` imports `std::io`.
@@ -105,40 +107,38 @@ impl Names {
                             path.push(unraw(word));
                         }
                     }
-                    TokenTree::Punct(sign) if sign.as_char() == '*' => {
-                        (last, is_all) = (Some(sign.span()), true)
+                    TokenTree::Punct(punct) if punct.as_char() == '*' => {
+                        last = Some(punct.span());
+                        is_glob = true;
                     }
                     _ => {}
                 }
             }
-            if let (Some(at), Some(name)) = (last, renamed.or_else(|| path.last().cloned())) {
-                self.imports.push(Import { path, at, name, is_all, is_public });
+            if let (Some(span), Some(name)) = (last, renamed.or_else(|| path.last().cloned())) {
+                self.imports.push(Import { path, span, name, is_glob, is_public });
             }
         }
     }
 
     /// Returns the paths that this path could resolve to. `core` and `alloc` are replaced by `std`.
     pub(super) fn resolve_all(&self, path: &[String]) -> Vec<Vec<String>> {
-        let mut meanings = vec![self.resolve(path)];
-        let all = self.imports.iter().filter(|import| import.is_all && !self.defined.contains(&path[0]));
-        meanings.extend(all.map(|import| self.resolve(&[&import.path, path].concat())));
-        meanings
+        let mut targets = vec![self.resolve(path)];
+        let globs = self.imports.iter().filter(|import| import.is_glob && !self.defined.contains(&path[0]));
+        targets.extend(globs.map(|import| self.resolve(&[&import.path, path].concat())));
+        targets
     }
 
     fn resolve(&self, path: &[String]) -> Vec<String> {
         let mut path = path.to_vec();
         for _ in 0..MAX_ALIAS_DEPTH {
-            let ups = path.iter().take_while(|segment| *segment == "super" || *segment == "self").count();
+            let relative_segments =
+                path.iter().take_while(|segment| *segment == "super" || *segment == "self").count();
             // `self::name` and `super::name` may refer to imports of this file.
-            let name = path.get(ups).cloned().unwrap_or_default();
-            match self.aliases.get(&name) {
-                Some(meaning) => {
-                    path.splice(..=ups, meaning.iter().cloned());
-                    if meaning.first() == Some(&name) {
-                        break;
-                    }
-                }
-                None => break,
+            let name = path.get(relative_segments).cloned().unwrap_or_default();
+            let Some(target) = self.aliases.get(&name) else { break };
+            path.splice(..=relative_segments, target.iter().cloned());
+            if target.first() == Some(&name) {
+                break;
             }
         }
         match path.first().map(String::as_str) {
@@ -150,43 +150,40 @@ impl Names {
     }
 
     /// Finds uses of forbidden paths.
-    pub(super) fn scan(&self, tokens: &TokenStream, found: &mut Findings) {
+    pub(super) fn scan(&self, tokens: &TokenStream, findings: &mut Findings) {
         for import in &self.imports {
             let path = self.resolve(&import.path);
             if import.is_public && contains_forbidden(&path) {
-                let what = format!(
+                let problem = format!(
                     "`{}` is re-exported as a whole, which hides which of its items are used",
                     path.join("::")
                 );
-                found.forbid(import.at, what, "import it where it is needed, without `pub`");
+                findings.forbid(import.span, problem, "import it where it is needed, without `pub`");
             } else if path.len() > 1 {
                 // An import brings in both the module and the macro of that name.
-                self.check(&path, import.at, found);
-                self.check(&as_macro(path), import.at, found);
+                self.check(&path, import.span, findings);
+                self.check(&as_macro(path), import.span, findings);
             }
         }
-        self.scan_paths(tokens, found);
+        self.scan_paths(tokens, findings);
     }
 
-    fn scan_paths(&self, tokens: &TokenStream, found: &mut Findings) {
+    fn scan_paths(&self, tokens: &TokenStream, findings: &mut Findings) {
         let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
-        for (at, token) in tokens.iter().enumerate() {
+        for (index, token) in tokens.iter().enumerate() {
             match token {
-                TokenTree::Group(group) => self.scan_paths(&group.stream(), found),
-                TokenTree::Ident(first) if begins_path(&tokens[..at]) => {
-                    let (path, length) = path_at(&tokens[at..]);
-                    let next = &tokens[at + length..];
+                TokenTree::Group(group) => self.scan_paths(&group.stream(), findings),
+                TokenTree::Ident(first) if begins_path(&tokens[..index]) => {
+                    let (path, length) = path_at(&tokens[index..]);
+                    let next = &tokens[index + length..];
                     let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
                     let is_called = matches!(next.first(), Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis);
                     // A single name is a variable or a type unless it is called. Names that the file defines itself are
                     // allowed.
                     if !self.defined.contains(&path[0]) && (path.len() > 1 || is_macro || is_called) {
-                        for meaning in self.resolve_all(&path) {
-                            self.check(
-                                &if is_macro { as_macro(meaning) } else { meaning },
-                                first.span(),
-                                found,
-                            );
+                        for target in self.resolve_all(&path) {
+                            let target = if is_macro { as_macro(target) } else { target };
+                            self.check(&target, first.span(), findings);
                         }
                     }
                 }
@@ -196,18 +193,18 @@ impl Names {
     }
 
     /// Checks every path that this path could resolve to.
-    pub(super) fn check_all(&self, path: &[String], at: Span, found: &mut Findings) {
-        for meaning in self.resolve_all(path) {
-            self.check(&meaning, at, found);
+    pub(super) fn check_all(&self, path: &[String], span: Span, findings: &mut Findings) {
+        for target in self.resolve_all(path) {
+            self.check(&target, span, findings);
         }
     }
 
-    fn check(&self, path: &[String], at: Span, found: &mut Findings) {
-        let say = |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.does);
+    fn check(&self, path: &[String], span: Span, findings: &mut Findings) {
+        let describe = |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.problem);
         if let Some(entry) = find(FORBIDDEN, path) {
-            found.forbid(at, say(entry), entry.instead);
+            findings.forbid(span, describe(entry), entry.instead);
         } else if let Some(entry) = find(SUSPICIOUS, path) {
-            found.flag(at, say(entry), entry.instead);
+            findings.flag(span, describe(entry), entry.instead);
         }
     }
 }
@@ -226,8 +223,8 @@ fn name(token: &TokenTree) -> Option<String> {
     if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None }
 }
 
-pub(super) fn is_punct(token: Option<&TokenTree>, sign: char) -> bool {
-    matches!(token, Some(TokenTree::Punct(punct)) if punct.as_char() == sign)
+pub(super) fn is_punct(token: Option<&TokenTree>, character: char) -> bool {
+    matches!(token, Some(TokenTree::Punct(punct)) if punct.as_char() == character)
 }
 
 /// Returns whether the tokens start with `::`.
@@ -247,18 +244,18 @@ fn follows_pub(before: &[TokenTree]) -> bool {
 /// Returns whether a path can start after these tokens: not after `.`, in the middle of another path, or as the name of
 /// a definition.
 fn begins_path(before: &[TokenTree]) -> bool {
-    let is = |word: &Ident, list: &[&str]| list.iter().any(|one| word == one);
+    let is_one_of = |word: &Ident, list: &[&str]| list.iter().any(|name| word == name);
     match before {
         // In `return ::std::…`, the path does not start with `return`.
         [.., TokenTree::Ident(word), first, second]
             if is_path_separator(&[first.clone(), second.clone()]) =>
         {
-            is(word, PATH_KEYWORDS)
+            is_one_of(word, PATH_KEYWORDS)
         }
         // In `0..name`, `name` is not a field.
         [.., first, second] if is_punct(Some(second), '.') => is_punct(Some(first), '.'),
         [.., last] if is_punct(Some(last), '\'') => false,
-        [.., TokenTree::Ident(word)] => !is(word, DEFINITION_KEYWORDS),
+        [.., TokenTree::Ident(word)] => !is_one_of(word, DEFINITION_KEYWORDS),
         _ => true,
     }
 }
@@ -266,15 +263,12 @@ fn begins_path(before: &[TokenTree]) -> bool {
 /// Returns the path that starts here and its length in tokens. Generic arguments (`<…>`) are omitted.
 fn path_at(tokens: &[TokenTree]) -> (Vec<String>, usize) {
     let mut path: Vec<String> = tokens.first().and_then(name).into_iter().collect();
-    let mut at = 1;
-    while is_path_separator(&tokens[at..]) {
-        match tokens.get(at + 2) {
-            Some(TokenTree::Ident(word)) => {
-                path.push(unraw(word));
-                at += 3;
-            }
-            _ => break,
-        }
+    let mut index = 1;
+    while is_path_separator(&tokens[index..])
+        && let Some(TokenTree::Ident(word)) = tokens.get(index + 2)
+    {
+        path.push(unraw(word));
+        index += 3;
     }
-    (path, at)
+    (path, index)
 }

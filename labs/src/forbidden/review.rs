@@ -10,24 +10,22 @@ use std::path::Path;
 pub fn held_for_review(root: &Path) -> Vec<String> {
     // Without the list, there is no way to tell which files belong to the student.
     let Ok(list) = StudentFiles::load(root) else { return Vec::new() };
-    let of_file = |path: &str| {
+    let findings_in = |path: &str| {
         let text = std::fs::read_to_string(root.join(path)).unwrap_or_default();
-        find_forbidden(path, &text).into_iter().map(|one| format!("{path}:{one}")).collect::<Vec<_>>()
+        find_forbidden(path, &text).into_iter().map(|finding| format!("{path}:{finding}")).collect::<Vec<_>>()
     };
-    list.files().into_iter().flat_map(of_file).collect()
+    list.files().into_iter().flat_map(findings_in).collect()
 }
 
 /// Formats the first finding as a note for the terminal, with a count of the rest.
 pub(crate) fn note(root: &Path) -> Option<String> {
-    let sentences = held_for_review(root);
-    let first = sentences.first()?;
-    let more = match sentences.len() {
+    let messages = held_for_review(root);
+    let first = messages.first()?;
+    let suffix = match messages.len() {
         1 => String::new(),
         count => format!(" Run `cargo labs doctor` to see {} more.", count - 1),
     };
-    let text = format!(
-        "The grader will hold your code for review, even if it passes all tests: \
-        {first}.{more}"
-    );
+    let text =
+        format!("The grader will hold your code for review, even if it passes all tests: {first}.{suffix}");
     Some(format!("{}\n", paragraph(&text, "note: ", "      ")))
 }

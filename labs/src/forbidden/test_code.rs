@@ -14,28 +14,29 @@ const BUILTIN_ATTRIBUTES: &[&str] =
 /// Returns the items or statements, excluding those that exist only in tests.
 pub(super) fn strip(tokens: TokenStream) -> TokenStream {
     let tokens: Vec<TokenTree> = tokens.into_iter().collect();
-    let (mut kept, mut rest) = (Vec::new(), &tokens[..]);
+    let mut kept = Vec::new();
+    let mut rest = &tokens[..];
     while let Some((token, after)) = rest.split_first() {
-        let (attributes, below) = split_attributes(rest);
-        let plain = attributes.iter().take_while(|one| is_builtin(one)).count();
-        let is_for_tests = attributes[..plain].iter().any(|one| is_test_only(one));
-        if let Some(length) = item_length(below).filter(|_| is_for_tests) {
-            rest = &below[length..];
-        } else if plain < attributes.len() {
+        let (attributes, item) = split_attributes(rest);
+        let builtin_count = attributes.iter().take_while(|attribute| is_builtin(attribute)).count();
+        let is_for_tests = attributes[..builtin_count].iter().any(|attribute| is_test_only(attribute));
+        if let Some(length) = item_length(item).filter(|_| is_for_tests) {
+            rest = &item[length..];
+        } else if builtin_count < attributes.len() {
             // Any other attribute may be a macro.
-            let given = rest.len() - below.len() + item_length(below).unwrap_or(below.len());
-            kept.extend_from_slice(&rest[..given]);
-            rest = &rest[given..];
+            let length = rest.len() - item.len() + item_length(item).unwrap_or(item.len());
+            kept.extend_from_slice(&rest[..length]);
+            rest = &rest[length..];
         } else if !attributes.is_empty() {
-            kept.extend_from_slice(&rest[..rest.len() - below.len()]);
-            rest = below;
+            kept.extend_from_slice(&rest[..rest.len() - item.len()]);
+            rest = item;
         } else {
-            let of_a_macro = match &kept[..] {
-                [.., sign, TokenTree::Ident(_)] | [.., sign] => is_punct(Some(sign), '!'),
+            let is_macro_argument = match &kept[..] {
+                [.., punct, TokenTree::Ident(_)] | [.., punct] => is_punct(Some(punct), '!'),
                 [] => false,
             };
             kept.push(match token {
-                TokenTree::Group(group) if is_block(token) && !of_a_macro => {
+                TokenTree::Group(group) if is_block(token) && !is_macro_argument => {
                     Group::new(Delimiter::Brace, strip(group.stream())).into()
                 }
                 _ => token.clone(),
@@ -49,8 +50,8 @@ pub(super) fn strip(tokens: TokenStream) -> TokenStream {
 /// Splits the tokens into the leading attributes and the rest.
 fn split_attributes(mut tokens: &[TokenTree]) -> (Vec<Vec<TokenTree>>, &[TokenTree]) {
     let mut attributes = Vec::new();
-    while let [sign, TokenTree::Group(group), rest @ ..] = tokens
-        && is_punct(Some(sign), '#')
+    while let [punct, TokenTree::Group(group), rest @ ..] = tokens
+        && is_punct(Some(punct), '#')
         && group.delimiter() == Delimiter::Bracket
     {
         attributes.push(group.stream().into_iter().collect());
@@ -60,7 +61,7 @@ fn split_attributes(mut tokens: &[TokenTree]) -> (Vec<Vec<TokenTree>>, &[TokenTr
 }
 
 fn is_builtin(attribute: &[TokenTree]) -> bool {
-    attribute.first().is_some_and(|name| BUILTIN_ATTRIBUTES.iter().any(|one| is_word(name, one)))
+    attribute.first().is_some_and(|name| is_one_of(name, BUILTIN_ATTRIBUTES))
         && !attribute.get(1).is_some_and(|next| is_punct(Some(next), ':'))
 }
 
@@ -90,28 +91,26 @@ fn needs_test(condition: &[TokenTree]) -> bool {
 /// Returns the number of tokens in the item or statement that starts here; `None` if its kind is not recognized.
 fn item_length(tokens: &[TokenTree]) -> Option<usize> {
     let is_end = |token: &TokenTree| is_punct(Some(token), ';');
-    let upto = |ends: &dyn Fn(&TokenTree) -> bool| Some(tokens.iter().position(ends)? + 1);
-    let public = match tokens {
+    let length_until = |is_last: &dyn Fn(&TokenTree) -> bool| Some(tokens.iter().position(is_last)? + 1);
+    let visibility_length = match tokens {
         [word, TokenTree::Group(_), ..] if is_word(word, "pub") => 2,
         [word, ..] if is_word(word, "pub") => 1,
         _ => 0,
     };
-    let item = &tokens[public..];
-    let before_fn = |token: &&TokenTree| ["async", "const", "unsafe"].iter().any(|word| is_word(token, word));
-    let kind = &item[item.iter().take_while(before_fn).count()..];
+    let item = &tokens[visibility_length..];
+    let is_qualifier = |token: &&TokenTree| is_one_of(token, &["async", "const", "unsafe"]);
+    let kind = &item[item.iter().take_while(is_qualifier).count()..];
     match (item, kind) {
-        ([first, ..], _) if is_block(first) => Some(public + 1),
-        ([first, ..], _) if ["use", "type", "let"].iter().any(|word| is_word(first, word)) => upto(&is_end),
-        ([first, _, sign, ..], _)
-            if ["const", "static"].iter().any(|word| is_word(first, word)) && is_punct(Some(sign), ':') =>
+        ([first, ..], _) if is_block(first) => Some(visibility_length + 1),
+        ([first, ..], _) if is_one_of(first, &["use", "type", "let"]) => length_until(&is_end),
+        ([first, _, punct, ..], _)
+            if is_one_of(first, &["const", "static"]) && is_punct(Some(punct), ':') =>
         {
-            upto(&is_end)
+            length_until(&is_end)
         }
-        (_, [first, ..]) if ["impl", "trait"].iter().any(|word| is_word(first, word)) => upto(&is_block),
-        (_, [first, TokenTree::Ident(_), ..])
-            if ["fn", "mod", "struct", "enum"].iter().any(|word| is_word(first, word)) =>
-        {
-            upto(&|token| is_end(token) || is_block(token))
+        (_, [first, ..]) if is_one_of(first, &["impl", "trait"]) => length_until(&is_block),
+        (_, [first, TokenTree::Ident(_), ..]) if is_one_of(first, &["fn", "mod", "struct", "enum"]) => {
+            length_until(&|token| is_end(token) || is_block(token))
         }
         _ => None,
     }
@@ -123,4 +122,8 @@ fn is_block(token: &TokenTree) -> bool {
 
 fn is_word(token: &TokenTree, word: &str) -> bool {
     matches!(token, TokenTree::Ident(name) if name == word)
+}
+
+fn is_one_of(token: &TokenTree, words: &[&str]) -> bool {
+    words.iter().any(|word| is_word(token, word))
 }

@@ -52,11 +52,11 @@ pub fn render(topic: &Topic<'_>, level: u8) -> String {
         add(&task);
     }
     add(&format!("Hint {level} of {LEVELS}: {}", topic.hint(level)));
-    let (sentence, command) = if level < LEVELS {
+    let (message, command) = if level < LEVELS {
         ("Next hint:", format!("cargo labs hint {} --level {}", topic.name(), level + 1))
     } else {
         topic.after_last_hint()
     };
-    out.push_str(&format!("\n{sentence}\n  {command}\n"));
+    out.push_str(&format!("\n{message}\n  {command}\n"));
     out
 }

@@ -43,11 +43,8 @@ impl<'a> HintBook<'a> {
     /// Returns an error if a hints file cannot be read.
     pub fn read(root: &Path, course: &'a Course) -> Result<HintBook<'a>, CliError> {
         let parts = course.parts.iter().map(|part| hint_files::read_part_hints(root, &part.lab));
-        Ok(HintBook {
-            course,
-            parts: parts.collect::<Result<_, _>>()?,
-            rules: hint_files::read_rule_hints(root)?,
-        })
+        let parts = parts.collect::<Result<_, _>>()?;
+        Ok(HintBook { course, parts, rules: hint_files::read_rule_hints(root)? })
     }
 
     /// Finds a topic by name: a rule, a function (`part:function` if the name is ambiguous), or a test or a unique
@@ -64,13 +61,13 @@ impl<'a> HintBook<'a> {
         let tests = self.tests().filter(|topic| topic.name().starts_with(name) && !name.is_empty());
         let tests: Vec<Topic<'_>> = tests.collect();
         match (&functions[..], &tests[..]) {
-            ([one], _) | ([], [one]) => Ok(*one),
+            ([topic], _) | ([], [topic]) => Ok(*topic),
             ([], []) => Err(CliError::usage(self.unknown(name))),
-            ([], many) => match many.iter().find(|topic| topic.name() == name) {
+            ([], topics) => match topics.iter().find(|topic| topic.name() == name) {
                 Some(topic) => Ok(*topic),
-                None => Err(ambiguous("tests start with", name, many)),
+                None => Err(ambiguous("tests start with", name, topics)),
             },
-            (many, _) => Err(ambiguous("functions are named", name, many)),
+            (topics, _) => Err(ambiguous("functions are named", name, topics)),
         }
     }
 
@@ -91,8 +88,8 @@ impl<'a> HintBook<'a> {
         parts.flat_map(move |(part, hints)| {
             hints.functions.iter().filter_map(move |hints| {
                 let function = part.functions.iter().find(|function| function.name == hints.name)?;
-                let all = self.parts.iter().flat_map(|part| &part.functions);
-                let is_ambiguous = all.filter(|other| other.name == hints.name).count() > 1;
+                let all_hints = self.parts.iter().flat_map(|part| &part.functions);
+                let is_ambiguous = all_hints.filter(|other| other.name == hints.name).count() > 1;
                 Some(Topic::Function { part, function, hints, is_ambiguous })
             })
         })
@@ -107,21 +104,21 @@ impl<'a> HintBook<'a> {
 
     fn unknown(&self, name: &str) -> String {
         let names: Vec<String> = self.functions().chain(self.tests()).map(|topic| topic.name()).collect();
-        let what = format!("no hint for `{name}`");
+        let prefix = format!("no hint for `{name}`");
         match &suggest::nearest(name, &names)[..] {
             [] => format!(
-                "{what}; expected a function, a test or a rule, for example execute, lab2a_02 or E3. Run `cargo \
+                "{prefix}; expected a function, a test or a rule, for example execute, lab2a_02 or E3. Run `cargo \
                  labs hint` with no arguments to get a hint for your next task"
             ),
-            near => format!("{what}; did you mean {}?", suggest::list(near, "or")),
+            suggestions => format!("{prefix}; did you mean {}?", suggest::list(suggestions, "or")),
         }
     }
 }
 
-fn ambiguous(what: &str, name: &str, topics: &[Topic<'_>]) -> CliError {
+fn ambiguous(description: &str, name: &str, topics: &[Topic<'_>]) -> CliError {
     let names: Vec<String> = topics.iter().map(Topic::name).collect();
     let names = list(names.iter().map(String::as_str));
-    CliError::usage(format!("{} {what} `{name}`: {names}. Choose one of them", topics.len()))
+    CliError::usage(format!("{} {description} `{name}`: {names}. Choose one of them", topics.len()))
 }
 
 impl Topic<'_> {
@@ -148,9 +145,9 @@ impl Topic<'_> {
 
     pub(super) fn title(&self) -> String {
         match self {
-            Topic::Function { part, function, .. } => match &function.place {
-                Some(place) => {
-                    format!("{} ({}), {}, line {}", function.name, part.lab, place.file, place.line)
+            Topic::Function { part, function, .. } => match &function.location {
+                Some(location) => {
+                    format!("{} ({}), {}, line {}", function.name, part.lab, location.file, location.line)
                 }
                 None => format!("{} ({})", function.name, part.lab),
             },
@@ -171,7 +168,7 @@ impl Topic<'_> {
     pub(super) fn task(&self) -> Option<String> {
         match self {
             Topic::Function { function, .. } => {
-                let task = function.place.as_ref()?.task.as_ref()?;
+                let task = function.location.as_ref()?.task.as_ref()?;
                 Some(format!("Task: {}.", task.trim_end_matches('.')))
             }
             Topic::Test(test, _) => Some(format!("What it tests: {}", (*test)?.sentence.as_ref()?)),

@@ -19,27 +19,27 @@ pub(super) struct Bar {
 /// The speed, averaged since the command started because scenario durations differ by a factor of 100.
 #[derive(Clone, Copy)]
 struct Speed {
-    began: Instant,
+    started_at: Instant,
     /// The number of runs that were already done at the start.
-    done_before: u64,
+    completed_before: u64,
 }
 
 impl Speed {
     /// Returns the runs per second and the remaining time.
-    fn describe(self, done: u64, all: u64) -> String {
-        let speed =
-            done.saturating_sub(self.done_before) as f64 / self.began.elapsed().as_secs_f64().max(1e-3);
+    fn describe(self, completed: u64, total: u64) -> String {
+        let speed = completed.saturating_sub(self.completed_before) as f64
+            / self.started_at.elapsed().as_secs_f64().max(1e-3);
         if speed < 0.1 {
             return "starting".to_owned();
         }
-        format!("{speed:.0} runs/s, {} left", duration(all.saturating_sub(done) as f64 / speed))
+        format!("{speed:.0} runs/s, {} left", duration(total.saturating_sub(completed) as f64 / speed))
     }
 }
 
 impl Bar {
-    /// Creates a bar for `runs` runs, of which `done` are already done.
-    pub(super) fn new(runs: u64, done: u64) -> Bar {
-        let speed = Speed { began: Instant::now(), done_before: done };
+    /// Creates a bar for `runs` runs, of which `completed` are already done.
+    pub(super) fn new(runs: u64, completed: u64) -> Bar {
+        let speed = Speed { started_at: Instant::now(), completed_before: completed };
         let describe = move |state: &ProgressState, out: &mut dyn Write| {
             // An error here only means that the bar cannot be drawn.
             let _ = write!(out, "{}", speed.describe(state.pos(), state.len().unwrap_or(0)));
@@ -47,14 +47,14 @@ impl Bar {
         let style =
             ProgressStyle::with_template("{bar:14} {human_pos} of {human_len} runs, {speed}  {wide_msg}");
         let style = style.unwrap_or_else(|_| ProgressStyle::default_bar()).with_key("speed", describe);
-        let bar = ProgressBar::new(runs).with_style(style).with_position(done);
+        let bar = ProgressBar::new(runs).with_style(style).with_position(completed);
         Bar { bar, speed, last_line: (!std::io::stderr().is_terminal()).then(Instant::now) }
     }
 
-    /// Starts a batch for this scenario, with `done` runs completed. Resets the position, because runs from an aborted
+    /// Starts a batch for this scenario, with `completed` runs completed. Resets the position, because runs from an aborted
     /// batch are repeated.
-    pub(super) fn begin_batch(&self, scenario: &str, done: u64) {
-        self.bar.set_position(done);
+    pub(super) fn begin_batch(&self, scenario: &str, completed: u64) {
+        self.bar.set_position(completed);
         self.bar.set_message(scenario.to_owned());
     }
 
@@ -63,8 +63,10 @@ impl Bar {
         self.bar.inc(1);
         if self.last_line.is_some_and(|last| last.elapsed() >= LINE_INTERVAL) {
             self.last_line = Some(Instant::now());
-            let (done, all) = (self.bar.position(), self.bar.length().unwrap_or(0));
-            eprintln!("{} of {} runs, {}", HumanCount(done), HumanCount(all), self.speed.describe(done, all));
+            let completed = self.bar.position();
+            let total = self.bar.length().unwrap_or(0);
+            let speed = self.speed.describe(completed, total);
+            eprintln!("{} of {} runs, {speed}", HumanCount(completed), HumanCount(total));
         }
     }
 

@@ -53,25 +53,25 @@ pub fn group_by_cause(failures: impl IntoIterator<Item = Failures>) -> Vec<Group
     }
     let mut groups: Vec<Group> = by_cause
         .into_iter()
-        .filter_map(|((not_judged, cause), all)| group(cause, not_judged, &all))
+        .filter_map(|((not_judged, cause), members)| group(cause, not_judged, &members))
         .collect();
     groups.sort_by_key(|group| (group.not_judged, Reverse(group.runs)));
     groups
 }
 
 /// Builds a group from all failures with the same cause.
-fn group(cause: String, not_judged: bool, all: &[Failures]) -> Option<Group> {
+fn group(cause: String, not_judged: bool, members: &[Failures]) -> Option<Group> {
     // A run with an unknown event count is chosen as the representative only as a last resort.
-    let first = all.iter().min_by_key(|one| (one.smallest.is_none(), one.smallest))?;
+    let first = members.iter().min_by_key(|member| (member.smallest.is_none(), member.smallest))?;
     Some(Group {
         cause,
         not_judged,
-        runs: all.iter().map(|one| one.seeds.len() as u64).sum(),
+        runs: members.iter().map(|member| member.seeds.len() as u64).sum(),
         test: first.scenario.clone(),
         seed: first.smallest.map(|smallest| smallest.seed).or(first.seeds.first().copied())?,
         events: first.smallest.map(|smallest| smallest.events),
         sentence: first.sentence.clone(),
-        seeds: all.iter().map(|one| (one.scenario.clone(), one.seeds.clone())).collect(),
+        seeds: members.iter().map(|member| (member.scenario.clone(), member.seeds.clone())).collect(),
         shrunk: None,
         file: None,
         not_shrunk: None,

@@ -12,6 +12,7 @@
 
 use super::totals::{Failures, TimeSpent, Totals};
 use crate::error::CliError;
+use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -80,11 +81,11 @@ pub struct ScenarioProgress {
 }
 
 impl ScenarioProgress {
-    fn add(&mut self, piece: Batch) {
-        self.next = Some(piece.to);
-        self.totals.add(&piece.totals);
-        self.spent.add(piece.spent);
-        piece.failures.into_iter().for_each(|failures| Failures::merge(&mut self.failures, failures));
+    fn add(&mut self, batch: Batch) {
+        self.next = Some(batch.to);
+        self.totals.add(&batch.totals);
+        self.spent.add(batch.spent);
+        batch.failures.into_iter().for_each(|failures| Failures::merge(&mut self.failures, failures));
     }
 }
 
@@ -107,7 +108,7 @@ impl Progress {
     /// Returns an error if another command is using the directory; if its progress is from a different build, version
     /// or first seed; if it contains other files; or if it cannot be read or written.
     pub fn open(directory: &Path, identity: Identity, fresh: bool) -> Result<Progress, CliError> {
-        let unusable = |why: io::Error| unusable_dir_error(directory, &why);
+        let unusable = |error: io::Error| unusable_dir_error(directory, &error);
         check_directory(directory)?;
         let lock = lock(directory).map_err(unusable)?.ok_or_else(|| {
             CliError::usage(format!(
@@ -145,44 +146,46 @@ impl Progress {
 
     /// Returns whether this scenario has already failed with this cause.
     pub(super) fn has_failed(&self, scenario: &str, cause: &str) -> bool {
-        self.scenarios.get(scenario).is_some_and(|done| done.failures.iter().any(|one| one.cause == cause))
+        self.scenarios
+            .get(scenario)
+            .is_some_and(|progress| progress.failures.iter().any(|failures| failures.cause == cause))
     }
 
     /// Saves a completed batch and syncs it to disk.
     ///
     /// # Errors
     /// Returns an error if the batch cannot be written.
-    pub fn record(&mut self, mut piece: Batch) -> Result<(), CliError> {
-        for failures in &mut piece.failures {
-            if self.has_failed(&piece.scenario, &failures.cause) {
+    pub fn record(&mut self, mut batch: Batch) -> Result<(), CliError> {
+        for failures in &mut batch.failures {
+            if self.has_failed(&batch.scenario, &failures.cause) {
                 failures.report.clear();
                 failures.trace = None;
             }
         }
-        append(&mut self.file, &piece).map_err(|why| {
+        append(&mut self.file, &batch).map_err(|error| {
             CliError::failed(format!(
-                "cannot save progress to {}: {why}. Earlier progress is intact: free up some disk space, then run \
+                "cannot save progress to {}: {error}. Earlier progress is intact: free up some disk space, then run \
                  the command again",
                 self.directory.join(PROGRESS).display()
             ))
         })?;
-        self.scenarios.entry(piece.scenario.clone()).or_default().add(piece);
+        self.scenarios.entry(batch.scenario.clone()).or_default().add(batch);
         Ok(())
     }
 
     /// Deletes the report, because it does not cover the new runs.
-    pub(super) fn delete_report(&self) -> Result<(), CliError> {
+    pub(super) fn delete_report(&self) -> anyhow::Result<()> {
         let path = self.report_path();
-        ignore_missing(fs::remove_file(&path))
-            .map_err(|why| CliError::failed(format!("cannot delete {}: {why}", path.display())))
+        ignore_missing(fs::remove_file(&path)).with_context(|| format!("cannot delete {}", path.display()))
     }
 
     /// Writes the report atomically.
-    pub(super) fn write_report(&self, report: &str) -> Result<(), CliError> {
-        let (unfinished, path) = (self.directory.join(UNFINISHED_REPORT), self.report_path());
+    pub(super) fn write_report(&self, report: &str) -> anyhow::Result<()> {
+        let unfinished = self.directory.join(UNFINISHED_REPORT);
+        let path = self.report_path();
         fs::write(&unfinished, report)
             .and_then(|()| fs::rename(&unfinished, &path))
-            .map_err(|why| CliError::failed(format!("cannot write the report to {}: {why}", path.display())))
+            .with_context(|| format!("cannot write the report to {}", path.display()))
     }
 
     /// Returns the path of the report.
@@ -224,13 +227,13 @@ fn append(file: &mut File, line: &impl Serialize) -> io::Result<()> {
 /// Creates the directory, and rejects one that is not writable or contains other files, because `--fresh` must never
 /// delete a user's files.
 pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
-    let is_ours = |name: &str| {
+    let is_known = |name: &str| {
         [PROGRESS, LOCK, REPORT, UNFINISHED_REPORT, TRACES, SHRUNK].contains(&name)
             || name.starts_with(PROGRAM_PREFIX)
     };
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
-        if !is_ours(&name) {
+        if !is_known(&name) {
             return Err(CliError::usage(format!(
                 "{} contains {name}, which `soak` and `stress` did not create: choose an empty or new \
                  directory with --dir",
@@ -238,13 +241,13 @@ pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
             )));
         }
     }
-    let tried = fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
-    tried.map(drop).map_err(|why| unusable_dir_error(directory, &why))
+    let result = fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
+    result.map(drop).map_err(|error| unusable_dir_error(directory, &error))
 }
 
-fn unusable_dir_error(directory: &Path, why: &io::Error) -> CliError {
+fn unusable_dir_error(directory: &Path, error: &io::Error) -> CliError {
     CliError::usage(format!(
-        "cannot save progress in {}: {why}. Choose another directory with --dir",
+        "cannot save progress in {}: {error}. Choose another directory with --dir",
         directory.display()
     ))
 }
@@ -256,7 +259,7 @@ fn lock(directory: &Path) -> io::Result<Option<File>> {
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(Some(file)),
         Err(fs4::TryLockError::WouldBlock) => Ok(None),
-        Err(fs4::TryLockError::Error(why)) => Err(why),
+        Err(fs4::TryLockError::Error(error)) => Err(error),
     }
 }
 
@@ -268,10 +271,10 @@ fn clear(directory: &Path) -> io::Result<()> {
     [SHRUNK, TRACES].iter().try_for_each(|folder| ignore_missing(fs::remove_dir_all(directory.join(folder))))
 }
 
-fn ignore_missing(deleted: io::Result<()>) -> io::Result<()> {
-    match deleted {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(()),
-        deleted => deleted,
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
     }
 }
 
@@ -286,33 +289,36 @@ fn read(
     let Some((_, first)) = lines.next() else { return Ok(scenarios) };
     check_identity(first, identity, directory)?;
     for (number, line) in lines {
-        let piece = serde_json::from_slice(line).ok().filter(|piece: &Batch| {
-            let next = scenarios.get(&piece.scenario).and_then(|done| done.next).unwrap_or(piece.from);
-            piece.from == next && piece.to > piece.from
+        let batch = serde_json::from_slice(line).ok().filter(|batch: &Batch| {
+            let next =
+                scenarios.get(&batch.scenario).and_then(|progress| progress.next).unwrap_or(batch.from);
+            batch.from == next && batch.to > batch.from
         });
-        let piece = piece.ok_or_else(|| {
+        let batch = batch.ok_or_else(|| {
             CliError::usage(format!(
                 "line {number} of {} is corrupt, so there is no way to tell which seeds were run: start over with \
                  --fresh",
                 directory.join(PROGRESS).display()
             ))
         })?;
-        scenarios.entry(piece.scenario.clone()).or_default().add(piece);
+        scenarios.entry(batch.scenario.clone()).or_default().add(batch);
     }
     Ok(scenarios)
 }
 
 /// Rejects progress that has a different identity.
 fn check_identity(line: &[u8], identity: &Identity, directory: &Path) -> Result<(), CliError> {
-    let found: Option<Identity> = serde_json::from_slice(line).ok();
-    let what = match found.filter(|found| found.version == identity.version) {
-        Some(found) if found == *identity => return Ok(()),
-        Some(found) if found.fingerprint != identity.fingerprint => "belongs to a different build".to_owned(),
-        Some(found) => format!("starts with seed {}, not {}", found.from, identity.from),
+    let stored: Option<Identity> = serde_json::from_slice(line).ok();
+    let problem = match stored.filter(|stored| stored.version == identity.version) {
+        Some(stored) if stored == *identity => return Ok(()),
+        Some(stored) if stored.fingerprint != identity.fingerprint => {
+            "belongs to a different build".to_owned()
+        }
+        Some(stored) => format!("starts with seed {}, not {}", stored.from, identity.from),
         None => "was written by another version of raftlab".to_owned(),
     };
     Err(CliError::usage(format!(
-        "the progress in {} {what}: choose another directory with --dir, or discard the progress with \
+        "the progress in {} {problem}: choose another directory with --dir, or discard the progress with \
          --fresh",
         directory.display()
     )))

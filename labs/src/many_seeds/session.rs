@@ -42,12 +42,13 @@ impl Options<'_> {
     /// Validates the options before a build that may take minutes.
     pub(crate) fn check(&self) -> Result<(), CliError> {
         self.end()?;
-        self.common.dir.as_deref().map_or(Ok(()), |directory| check_directory(&absolute(directory)?))
+        self.common.dir.as_deref().map_or(Ok(()), |directory| check_directory(&run::absolute(directory)?))
     }
 
     /// Returns the end of the seed range (exclusive).
     fn end(&self) -> Result<u64, CliError> {
-        let (from, seeds) = (self.common.from, self.seeds);
+        let from = self.common.from;
+        let seeds = self.seeds;
         from.checked_add(seeds.get()).ok_or_else(|| {
             CliError::usage(format!("cannot run {seeds} seeds from {from}: the largest seed is {}", u64::MAX))
         })
@@ -77,9 +78,9 @@ struct BatchSize {
 
 impl BatchSize {
     /// Adjusts the size based on how long the last batch took.
-    fn adapt(&mut self, took: Duration) {
-        let fitting = self.seeds as f64 * BATCH_DURATION.as_secs_f64() / took.as_secs_f64().max(1e-3);
-        self.seeds = (fitting as u64).clamp(1, self.seeds.saturating_mul(MAX_GROWTH));
+    fn adapt(&mut self, elapsed: Duration) {
+        let ideal_size = self.seeds as f64 * BATCH_DURATION.as_secs_f64() / elapsed.as_secs_f64().max(1e-3);
+        self.seeds = (ideal_size as u64).clamp(1, self.seeds.saturating_mul(MAX_GROWTH));
         if self.single > 0 {
             self.single -= 1;
             self.seeds = 1;
@@ -108,12 +109,12 @@ impl Session {
     /// Opens the saved progress for these programs, and copies the programs so that later builds do not affect the
     /// results.
     pub(crate) fn open(options: &Options<'_>, suites: &[Suite]) -> Result<Session, CliError> {
-        let chosen = run::select(suites, options.tests)?;
+        let selected = run::select(suites, options.tests)?;
         let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.common;
         let identity = Identity::new(hash(suites)?, *from);
         let target = suites.first().map_or(Path::new("target"), |suite| suite.binary.target()).to_owned();
         let directory = match dir {
-            Some(directory) => absolute(directory)?,
+            Some(directory) => run::absolute(directory)?,
             None => {
                 let build = &identity.fingerprint[..16];
                 let name = if *from == 0 { build.to_owned() } else { format!("{build}-from-{from}") };
@@ -122,9 +123,9 @@ impl Session {
         };
         let progress = Progress::open(&directory, identity, *fresh)?;
         let mut scenarios = Vec::new();
-        for (number, chosen) in chosen.iter().enumerate() {
-            let program = chosen.suite.binary.copy_to(&progress.program_path(number))?;
-            scenarios.extend(chosen.scenarios.iter().map(|one| (program.clone(), one.clone())));
+        for (index, selected) in selected.iter().enumerate() {
+            let program = selected.suite.binary.copy_to(&progress.program_path(index))?;
+            scenarios.extend(selected.scenarios.iter().map(|scenario| (program.clone(), scenario.clone())));
         }
         Ok(Session {
             progress,
@@ -153,7 +154,10 @@ impl Session {
 
     /// Returns the number of finished runs.
     fn completed_runs(&self) -> u64 {
-        self.scenarios.iter().map(|(_, one)| self.total_runs(one) - self.remaining_runs(one)).sum()
+        self.scenarios
+            .iter()
+            .map(|(_, scenario)| self.total_runs(scenario) - self.remaining_runs(scenario))
+            .sum()
     }
 
     /// Executes the remaining runs.
@@ -162,37 +166,35 @@ impl Session {
     /// Returns an error if a batch cannot be saved, or if the test program crashes and the options say to stop on a
     /// crash.
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
-        let (all, done) =
-            (self.scenarios.iter().map(|(_, one)| self.total_runs(one)).sum(), self.completed_runs());
-        match done {
-            0 => {
-                eprintln!(
-                    "Starting {} runs. Press Ctrl-C to stop, and run the same command again to resume.",
-                    HumanCount(all)
-                )
-            }
-            _ if done == all => {
-                eprintln!("All {} runs are already done. Use --fresh to repeat them.", HumanCount(all));
+        let total = self.scenarios.iter().map(|(_, scenario)| self.total_runs(scenario)).sum();
+        let completed = self.completed_runs();
+        let count = HumanCount(total);
+        match completed {
+            0 => eprintln!(
+                "Starting {count} runs. Press Ctrl-C to stop, and run the same command again to resume."
+            ),
+            _ if completed == total => {
+                eprintln!("All {count} runs are already done. Use --fresh to repeat them.")
             }
             _ => eprintln!(
-                "Resuming after {} of {} runs. Use --fresh to start over.",
-                HumanCount(done),
-                HumanCount(all)
+                "Resuming after {} of {count} runs. Use --fresh to start over.",
+                HumanCount(completed)
             ),
         }
         eprintln!("Progress: {}", relative(self.progress.directory()));
-        if done == all {
+        if completed == total {
             return Ok(());
         }
         self.progress.delete_report()?;
-        let mut bar = Bar::new(all, done);
+        let mut bar = Bar::new(total, completed);
         let mut sizes: Vec<BatchSize> =
             self.scenarios.iter().map(|_| BatchSize { seeds: INITIAL_BATCH_SIZE, single: 0 }).collect();
         while let Some(next) = self.next_scenario() {
             bar.begin_batch(&self.scenarios[next].1.name, self.completed_runs());
-            let (began, size) = (Instant::now(), &mut sizes[next]);
-            let piece = match self.run_batch(next, size.seeds, &mut bar)? {
-                Outcome::Finished(piece) => piece,
+            let start = Instant::now();
+            let size = &mut sizes[next];
+            let batch = match self.run_batch(next, size.seeds, &mut bar)? {
+                Outcome::Finished(batch) => batch,
                 Outcome::Crashed { status, .. } if size.seeds == 1 => {
                     self.crashed_batch(next, status, &bar)?
                 }
@@ -201,8 +203,8 @@ impl Session {
                     continue;
                 }
             };
-            self.progress.record(piece)?;
-            size.adapt(began.elapsed());
+            self.progress.record(batch)?;
+            size.adapt(start.elapsed());
         }
         Ok(())
     }
@@ -210,10 +212,11 @@ impl Session {
     /// Returns the scenario with the most remaining runs, so that all advance evenly. Scripts, which run only once,
     /// come first.
     fn next_scenario(&self) -> Option<usize> {
-        let open = (0..self.scenarios.len()).filter(|at| self.remaining_runs(&self.scenarios[*at].1) > 0);
-        open.max_by_key(|at| {
-            let scenario = &self.scenarios[*at].1;
-            (!scenario.seeded, self.remaining_runs(scenario), std::cmp::Reverse(*at))
+        let unfinished =
+            (0..self.scenarios.len()).filter(|index| self.remaining_runs(&self.scenarios[*index].1) > 0);
+        unfinished.max_by_key(|index| {
+            let scenario = &self.scenarios[*index].1;
+            (!scenario.seeded, self.remaining_runs(scenario), std::cmp::Reverse(*index))
         })
     }
 
@@ -223,15 +226,18 @@ impl Session {
     }
 
     /// Runs the next seeds of a scenario.
-    fn run_batch(&self, number: usize, seeds: u64, bar: &mut Bar) -> Result<Outcome, CliError> {
-        let (program, scenario) = &self.scenarios[number];
+    fn run_batch(&self, index: usize, seeds: u64, bar: &mut Bar) -> Result<Outcome, CliError> {
+        let (program, scenario) = &self.scenarios[index];
         let from = self.first_seed(scenario);
         let to = from + seeds.min(self.remaining_runs(scenario));
-        let (began, cpu) = (Instant::now(), children_cpu());
+        let start = Instant::now();
+        let cpu = children_cpu();
         let mut command = program.command("run");
         command.args(["--names", &scenario.name, "--seed-range", &format!("{from}..{to}"), "--no-hash"]);
         command.args(["--jobs", &self.jobs.to_string()]).env("RAFTLAB_TRACE_DIR", self.progress.traces_dir());
-        let (mut totals, mut failures, mut ended) = (Totals::default(), Vec::new(), false);
+        let mut totals = Totals::default();
+        let mut failures = Vec::new();
+        let mut has_ended = false;
         let status = program.messages(command, |message| match message {
             Line::Run(run) => {
                 totals.add(&Totals::from_run(&run));
@@ -240,14 +246,14 @@ impl Session {
                     self.add_failure(&run, &mut failures, bar);
                 }
             }
-            Line::End { .. } => ended = true,
+            Line::End { .. } => has_ended = true,
             _ => {}
         })?;
-        if !ended || totals.runs != to - from {
+        if !has_ended || totals.runs != to - from {
             return Ok(Outcome::Crashed { status, results: totals.runs });
         }
         let cpu_ms = children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
-        let spent = TimeSpent { wall_ms: millis(began.elapsed()), cpu_ms };
+        let spent = TimeSpent { wall_ms: millis(start.elapsed()), cpu_ms };
         Ok(Outcome::Finished(Batch { scenario: scenario.name.clone(), from, to, totals, spent, failures }))
     }
 
@@ -255,7 +261,7 @@ impl Session {
     /// traces would fill the disk, and any run can be replayed.
     fn add_failure(&self, run: &RunLine, failures: &mut Vec<Failures>, bar: &Bar) {
         let new = Failures::from_run(run);
-        let is_known = failures.iter().any(|one| one.cause == new.cause)
+        let is_known = failures.iter().any(|known| known.cause == new.cause)
             || self.progress.has_failed(&new.scenario, &new.cause);
         if is_known {
             let trace = self.progress.traces_dir().join(format!("{}-{}.jsonl", run.scenario, run.seed));
@@ -271,9 +277,10 @@ impl Session {
     ///
     /// # Errors
     /// Returns an error if the options say to stop after a crash.
-    fn crashed_batch(&self, number: usize, status: ExitStatus, bar: &Bar) -> Result<Batch, CliError> {
-        let scenario = &self.scenarios[number].1;
-        let (name, seed) = (&scenario.name, self.first_seed(scenario));
+    fn crashed_batch(&self, index: usize, status: ExitStatus, bar: &Bar) -> Result<Batch, CliError> {
+        let scenario = &self.scenarios[index].1;
+        let name = &scenario.name;
+        let seed = self.first_seed(scenario);
         if self.stops_at_crash {
             return Err(CliError::failed(format!(
                 "the test program crashed ({status}) in {name} with seed {seed}. The code probably \
@@ -281,28 +288,28 @@ impl Session {
                  crash, run `cargo labs replay {name} {seed}`"
             )));
         }
-        let sentence = format!(
+        let message = format!(
             "the test program crashed ({status}): the code probably overflowed the stack, aborted \
                 or called exit"
         );
-        bar.print(&format!("{name}, seed {seed}: {sentence}"));
+        bar.print(&format!("{name}, seed {seed}: {message}"));
         Ok(Batch {
             scenario: name.clone(),
             from: seed,
             to: seed + 1,
             totals: Totals { runs: 1, failed: 1, ..Totals::default() },
             spent: TimeSpent::default(),
-            failures: vec![Failures::from_crash(name, seed, sentence)],
+            failures: vec![Failures::from_crash(name, seed, message)],
         })
     }
 
-    /// Writes and prints the report, and deletes the copied programs. `human` renders the report, given the path of its
+    /// Writes and prints the report, and deletes the copied programs. `render_text` renders the report, given the path of its
     /// file.
     pub(crate) fn finish(
         self,
         json: &str,
         format: Format,
-        human: impl FnOnce(&str) -> String,
+        render_text: impl FnOnce(&str) -> String,
     ) -> Result<(), CliError> {
         self.progress.write_report(json)?;
         for (program, _) in &self.scenarios {
@@ -311,7 +318,7 @@ impl Session {
         }
         match format {
             Format::Json => print!("{json}"),
-            Format::Human => print!("{}", human(&relative(&self.progress.report_path()))),
+            Format::Human => print!("{}", render_text(&relative(&self.progress.report_path()))),
         }
         Ok(())
     }
@@ -326,11 +333,6 @@ fn hash(suites: &[Suite]) -> Result<String, CliError> {
         hash.update(&bytes);
     }
     Ok(format!("{:032x}", hash.digest128()))
-}
-
-fn absolute(path: &Path) -> Result<PathBuf, CliError> {
-    std::path::absolute(path)
-        .map_err(|why| CliError::usage(format!("invalid path {}: {why}", path.display())))
 }
 
 fn millis(time: Duration) -> u64 {

@@ -169,26 +169,28 @@ impl Report {
         labs: &[String],
         sources: Sources,
     ) -> Report {
-        let (mut all, mut spent) = (Totals::default(), TimeSpent::default());
-        let (mut failures, mut by_scenario) = (Vec::new(), Vec::new());
-        for Listed { name, seeded, .. } in scenarios {
-            let done = progress.scenario(name);
-            all.add(&done.totals);
-            spent.add(done.spent);
-            failures.extend(done.failures);
-            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = done.totals;
-            let (name, seeded) = (name.clone(), *seeded);
+        let mut totals = Totals::default();
+        let mut spent = TimeSpent::default();
+        let mut failures = Vec::new();
+        let mut by_scenario = Vec::new();
+        for &Listed { ref name, seeded, .. } in scenarios {
+            let scenario = progress.scenario(name);
+            totals.add(&scenario.totals);
+            spent.add(scenario.spent);
+            failures.extend(scenario.failures);
+            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = scenario.totals;
+            let name = name.clone();
             by_scenario.push(ScenarioTotals { name, seeded, runs, failed, events, virtual_ns, rpcs, rules });
         }
-        let custom = all.rules.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
+        let custom = totals.rules.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
         let obligations = tracecheck::rules().iter().map(|rule| rule.id).chain(custom);
         let obligations = obligations
-            .map(|id| Obligations { rule: id.to_owned(), met: all.rules.get(id).copied().unwrap_or(0) });
-        let failing = |failures: Failures| {
+            .map(|id| Obligations { rule: id.to_owned(), met: totals.rules.get(id).copied().unwrap_or(0) });
+        let to_entry = |failures: Failures| {
             let first = failures.seeds.first().copied().unwrap_or_default();
             FailureEntry { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
         };
-        let seeded = by_scenario.iter().filter(|one| one.seeded);
+        let seeded = by_scenario.iter().filter(|scenario| scenario.seeded);
         Report {
             soak_report: FORMAT_VERSION,
             kit: env!("CARGO_PKG_VERSION").to_owned(),
@@ -197,17 +199,17 @@ impl Report {
             commit: sources.commit,
             labs: labs.to_vec(),
             from: progress.identity().from,
-            seeds: seeded.map(|one| one.runs).min().unwrap_or(0),
-            runs: all.runs,
-            failed: all.failed,
-            events: all.events,
-            virtual_ns: all.virtual_ns,
-            rpcs: all.rpcs,
-            bytes: all.bytes,
+            seeds: seeded.map(|scenario| scenario.runs).min().unwrap_or(0),
+            runs: totals.runs,
+            failed: totals.failed,
+            events: totals.events,
+            virtual_ns: totals.virtual_ns,
+            rpcs: totals.rpcs,
+            bytes: totals.bytes,
             wall_ms: spent.wall_ms,
             cpu_ms: spent.cpu_ms,
             obligations: obligations.collect(),
-            failures: failures.into_iter().map(failing).collect(),
+            failures: failures.into_iter().map(to_entry).collect(),
             scenarios: by_scenario,
         }
     }
@@ -215,7 +217,7 @@ impl Report {
 
 /// Renders a readable summary. `file` is the path of the complete report.
 fn render(report: &Report, file: &str) -> String {
-    let groups = group_by_cause(report.failures.iter().map(|failing| failing.failures.clone()));
+    let groups = group_by_cause(report.failures.iter().map(|entry| entry.failures.clone()));
     let mut out = text::failures(&groups, report.runs, report.scenarios.len(), (report.from, report.seeds));
     out.push('\n');
     row(&mut out, "virtual", &text::duration(report.virtual_ns as f64 / 1e9));
@@ -223,17 +225,14 @@ fn render(report: &Report, file: &str) -> String {
     row(&mut out, "RPCs", &format!("{} ({} bytes)", HumanCount(report.rpcs), HumanCount(report.bytes)));
     let cpu = report.cpu_ms.map_or("unknown".to_owned(), |cpu| text::duration(cpu as f64 / 1e3));
     row(&mut out, "took", &format!("{} (CPU time: {cpu})", text::duration(report.wall_ms as f64 / 1e3)));
-    let (met, never): (Vec<_>, Vec<_>) = report.obligations.iter().partition(|one| one.met > 0);
-    let all = HumanCount(met.iter().map(|one| one.met).sum());
-    let each: Vec<String> =
-        met.iter().map(|one| format!("{}\u{a0}{}", one.rule, HumanCount(one.met))).collect();
-    row(
-        &mut out,
-        "rules",
-        &format!("{all} obligations of {} met: {}", text::plural(met.len() as u64, "rule"), each.join(", ")),
-    );
-    if !never.is_empty() {
-        row(&mut out, "never met", &table::abbreviate_rules(never.iter().map(|one| one.rule.as_str())));
+    let (met, unmet): (Vec<_>, Vec<_>) = report.obligations.iter().partition(|count| count.met > 0);
+    let total = HumanCount(met.iter().map(|count| count.met).sum());
+    let counts: Vec<String> =
+        met.iter().map(|count| format!("{}\u{a0}{}", count.rule, HumanCount(count.met))).collect();
+    let rules = text::plural(met.len() as u64, "rule");
+    row(&mut out, "rules", &format!("{total} obligations of {rules} met: {}", counts.join(", ")));
+    if !unmet.is_empty() {
+        row(&mut out, "never met", &table::abbreviate_rules(unmet.iter().map(|count| count.rule.as_str())));
     }
     row(&mut out, "build", &report.fingerprint);
     // Paths are not wrapped, so that they can be copied.

@@ -103,12 +103,14 @@ fn shrink_run(
 impl Report {
     /// Creates the report for these scenarios once all their runs have finished.
     pub fn from_progress<'a>(progress: &Progress, scenarios: impl IntoIterator<Item = &'a Listed>) -> Report {
-        let (mut tests, mut failures) = (Vec::new(), Vec::new());
+        let mut tests = Vec::new();
+        let mut failures = Vec::new();
         for listed in scenarios {
-            let done = progress.scenario(&listed.name);
-            let (runs, failed) = (done.totals.runs, done.totals.failed);
+            let scenario = progress.scenario(&listed.name);
+            let runs = scenario.totals.runs;
+            let failed = scenario.totals.failed;
             tests.push(Test { name: listed.name.clone(), seeded: listed.seeded, runs, failed });
-            failures.extend(done.failures);
+            failures.extend(scenario.failures);
         }
         let groups = group_by_cause(failures);
         let count = |not_judged: bool| {

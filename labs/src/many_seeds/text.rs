@@ -52,7 +52,8 @@ fn verdict(groups: &[Group], runs: u64, scenarios: usize, (from, seeds): (u64, u
         let groups = groups.iter().filter(|group| group.not_judged != judged);
         groups.fold((0, 0), |(runs, causes), group| (runs + group.runs, causes + 1))
     };
-    let ((failed, causes), (not_judged, _)) = (count(true), count(false));
+    let (failed, causes) = count(true);
+    let (not_judged, _) = count(false);
     let mut verdict = match failed {
         0 if not_judged > 0 => "none failed".to_owned(),
         0 => "all passed".to_owned(),
@@ -70,24 +71,24 @@ pub(super) fn plural(count: u64, noun: &str) -> String {
 
 /// Returns the number and name of a cause, and how often it occurred.
 fn heading(number: usize, group: &Group) -> String {
-    let judged = if group.not_judged { "not judged: " } else { "" };
-    let times = if group.seeds.len() == 1 {
+    let prefix = if group.not_judged { "not judged: " } else { "" };
+    let runs = if group.seeds.len() == 1 {
         format!("{} of {}", plural(group.runs, "run"), group.test)
     } else {
         format!("{} of {} scenarios", plural(group.runs, "run"), group.seeds.len())
     };
-    let room = 80_usize.saturating_sub(times.chars().count() + judged.len() + 7);
+    let max_width = 80_usize.saturating_sub(runs.chars().count() + prefix.len() + 7);
     let cause: String = match group.cause.chars().count() {
-        length if length > room => group.cause.chars().take(room - 1).chain(['…']).collect(),
+        length if length > max_width => group.cause.chars().take(max_width - 1).chain(['…']).collect(),
         _ => group.cause.clone(),
     };
-    format!("{number}  {judged}{cause}: {times}")
+    format!("{number}  {prefix}{cause}: {runs}")
 }
 
 fn describe(out: &mut String, group: &Group) {
     // Prefer the shrunk run's sentence, because its numbers match the trace shown on replay.
-    let sentence = group.shrunk.as_ref().map_or(&group.sentence, |shrunk| &shrunk.sentence);
-    row(out, "happened", sentence);
+    let message = group.shrunk.as_ref().map_or(&group.sentence, |shrunk| &shrunk.sentence);
+    row(out, "happened", message);
     row(out, "seeds", &seeds(group));
     if let Some(shrunk) = &group.shrunk {
         row(out, "smaller", &changes(shrunk));
@@ -95,8 +96,8 @@ fn describe(out: &mut String, group: &Group) {
             row(out, "left", &line);
         }
     }
-    if let Some(why) = &group.not_shrunk {
-        row(out, "not shrunk", why);
+    if let Some(reason) = &group.not_shrunk {
+        row(out, "not shrunk", reason);
     }
     // Commands are not wrapped, so that they can be copied.
     if let Some(file) = &group.file {
@@ -107,7 +108,7 @@ fn describe(out: &mut String, group: &Group) {
 }
 
 fn seeds(group: &Group) -> String {
-    let of_scenario = |(test, seeds): (&String, &Vec<u64>)| {
+    let describe_scenario = |(test, seeds): (&String, &Vec<u64>)| {
         let ranges = table::abbreviate_seeds(seeds);
         let ranges = match ranges.match_indices(", ").nth(MAX_RANGES - 1) {
             Some((end, _)) => format!("{}, …", &ranges[..end]),
@@ -115,7 +116,7 @@ fn seeds(group: &Group) -> String {
         };
         if group.seeds.len() == 1 { ranges } else { format!("{test} {ranges}") }
     };
-    let mut texts: Vec<String> = group.seeds.iter().take(MAX_SCENARIOS).map(of_scenario).collect();
+    let mut texts: Vec<String> = group.seeds.iter().take(MAX_SCENARIOS).map(describe_scenario).collect();
     if group.seeds.len() > MAX_SCENARIOS {
         texts.push(format!("and {} more scenarios", group.seeds.len() - MAX_SCENARIOS));
     }
@@ -126,8 +127,8 @@ fn seeds(group: &Group) -> String {
 pub(super) fn duration(seconds: f64) -> String {
     match seconds as u64 {
         0..60 => format!("{seconds:.1} s"),
-        whole @ 60..3_600 => format!("{} min {} s", whole / 60, whole % 60),
-        whole @ 3_600..172_800 => format!("{} h {} min", whole / 3_600, whole / 60 % 60),
-        whole => format!("{} days {} h", whole / 86_400, whole / 3_600 % 24),
+        secs @ 60..3_600 => format!("{} min {} s", secs / 60, secs % 60),
+        secs @ 3_600..172_800 => format!("{} h {} min", secs / 3_600, secs / 60 % 60),
+        secs => format!("{} days {} h", secs / 86_400, secs / 3_600 % 24),
     }
 }

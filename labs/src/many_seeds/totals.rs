@@ -71,7 +71,7 @@ impl TimeSpent {
     /// Adds more time. The CPU time becomes unknown if either value is unknown.
     pub fn add(&mut self, other: TimeSpent) {
         self.wall_ms += other.wall_ms;
-        self.cpu_ms = self.cpu_ms.zip(other.cpu_ms).map(|(one, two)| one + two);
+        self.cpu_ms = self.cpu_ms.zip(other.cpu_ms).map(|(left, right)| left + right);
     }
 }
 
@@ -148,14 +148,14 @@ impl Failures {
     }
 
     /// Merges later failures into the entry with the same scenario and cause.
-    pub(super) fn merge(all: &mut Vec<Failures>, more: Failures) {
-        let is_same = |one: &&mut Failures| (&one.scenario, &one.cause) == (&more.scenario, &more.cause);
-        match all.iter_mut().find(is_same) {
+    pub(super) fn merge(entries: &mut Vec<Failures>, new: Failures) {
+        let is_same = |entry: &&mut Failures| (&entry.scenario, &entry.cause) == (&new.scenario, &new.cause);
+        match entries.iter_mut().find(is_same) {
             Some(known) => {
-                known.seeds.extend(more.seeds);
-                known.smallest = known.smallest.into_iter().chain(more.smallest).min();
+                known.seeds.extend(new.seeds);
+                known.smallest = known.smallest.into_iter().chain(new.smallest).min();
             }
-            None => all.push(more),
+            None => entries.push(new),
         }
     }
 }

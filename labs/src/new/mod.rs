@@ -51,15 +51,15 @@ pub fn files(name: &str) -> Files {
 /// Returns why a name cannot be used in the workspace that has this lock file.
 fn check_name(name: &str, lock: &str) -> Option<&'static str> {
     let identifier = name.replace('-', "_");
-    let is_allowed = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+    let is_allowed = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit();
     let is_word = |word: &str| {
-        word.starts_with(|letter: char| letter.is_ascii_lowercase()) && word.chars().all(is_allowed)
+        word.starts_with(|character: char| character.is_ascii_lowercase()) && word.chars().all(is_allowed)
     };
     let first = identifier.split('_').next().unwrap_or_default();
     if !identifier.split('_').all(is_word) {
         Some("a name consists of lowercase words that begin with a letter, joined by hyphens")
     } else if first == STORE_PREFIX
-        || first.split(|letter: char| letter.is_ascii_digit()).next() == Some("lab")
+        || first.split(|character: char| character.is_ascii_digit()).next() == Some("lab")
     {
         Some("the course's own tests begin with that word")
     } else if RESERVED.split(' ').any(|word| word == name) {

@@ -40,7 +40,7 @@ pub struct Function {
     /// Its name.
     pub name: String,
     /// Its location, if found.
-    pub place: Option<Location>,
+    pub location: Option<Location>,
     /// Whether it has been implemented, as opposed to still being a stub.
     pub written: bool,
 }
@@ -102,8 +102,8 @@ impl PartProgress {
 
     /// Returns the points earned and the points possible; `None` before the first build.
     pub fn points(&self) -> Option<(u32, u32)> {
-        let all = self.tests.iter().map(|test| test.points).sum::<Option<u32>>()?;
-        Some((self.passed().filter_map(|test| test.points).sum(), all))
+        let total = self.tests.iter().map(|test| test.points).sum::<Option<u32>>()?;
+        Some((self.passed().filter_map(|test| test.points).sum(), total))
     }
 
     /// Forgets passes that must belong to other code, for example to the solution in a shared build directory: stubs pass
@@ -113,7 +113,8 @@ impl PartProgress {
         let is_stale = self.tests.iter().all(|test| test.result == Outcome::Passed && test.edited);
         if self.stubs().next().is_some() && (is_stale || !self.is_started()) {
             for test in self.tests.iter_mut().filter(|test| test.result == Outcome::Passed) {
-                (test.result, test.edited) = (Outcome::Unknown, false);
+                test.result = Outcome::Unknown;
+                test.edited = false;
             }
         }
         self
@@ -173,11 +174,12 @@ impl Course {
     /// next unfinished part after the last started one, because labs 1 and 2 can be done in either order, and then any
     /// other unfinished part.
     pub fn current(&self) -> Option<&PartProgress> {
-        let after_begun = self.parts.iter().rposition(PartProgress::is_started).map_or(0, |last| last + 1);
+        let first_unstarted =
+            self.parts.iter().rposition(PartProgress::is_started).map_or(0, |last| last + 1);
         let is_open = |part: &&PartProgress| part.is_unfinished();
-        let under_way = self.parts.iter().find(|part| part.is_unfinished() && part.is_started());
-        under_way
-            .or_else(|| self.parts[after_begun..].iter().find(is_open))
+        let in_progress = self.parts.iter().find(|part| part.is_unfinished() && part.is_started());
+        in_progress
+            .or_else(|| self.parts[first_unstarted..].iter().find(is_open))
             .or_else(|| self.parts.iter().find(is_open))
             .or_else(|| {
                 self.parts.iter().find(|part| !part.is_provided && part.passed().count() < part.tests.len())
@@ -200,17 +202,20 @@ impl Course {
 
 /// Returns every scenario of the built test programs by name, with the time of the last edit to the code that it tests.
 fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, u64)> {
-    let mut found: BTreeMap<String, (Listed, u64)> = BTreeMap::new();
+    let mut scenarios: BTreeMap<String, (Listed, u64)> = BTreeMap::new();
     for binary in built::newest(workspace, target) {
         let package = binary.directory().strip_prefix(&workspace.root).ok().and_then(Path::to_str);
-        let tested = package.map(fingerprint::tested_dirs).unwrap_or_default();
-        let edited =
-            tested.iter().map(|folder| last_modified_ms(&workspace.root.join(folder))).max().unwrap_or(0);
+        let tested_dirs = package.map(fingerprint::tested_dirs).unwrap_or_default();
+        let edited = tested_dirs
+            .iter()
+            .map(|folder| last_modified_ms(&workspace.root.join(folder)))
+            .max()
+            .unwrap_or(0);
         for listed in binary.list().unwrap_or_default() {
-            found.insert(listed.name.clone(), (listed, edited));
+            scenarios.insert(listed.name.clone(), (listed, edited));
         }
     }
-    found
+    scenarios
 }
 
 /// Returns the latest modification time of any file under this folder, in milliseconds since the Unix epoch.
@@ -226,8 +231,8 @@ fn last_modified_ms(folder: &Path) -> u64 {
 fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
     let read = |file: &String| match std::fs::read(root.join(file)) {
         Ok(bytes) => Ok((file.clone(), String::from_utf8_lossy(&bytes).into_owned())),
-        Err(why) => Err(CliError::failed(format!(
-            "cannot read {file}: {why}. It contains functions for {}; to restore it, run `git restore {file}`",
+        Err(error) => Err(CliError::failed(format!(
+            "cannot read {file}: {error}. It contains functions for {}; to restore it, run `git restore {file}`",
             part.lab
         ))),
     };
@@ -238,11 +243,15 @@ fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, Cl
 /// marker.
 fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<Function> {
     let function = |name: &String| {
-        let place = |(file, text): &(String, String)| stubs::locate(file, text, &part.lab, name);
-        let places: Vec<Location> = texts.iter().filter_map(place).collect();
+        let locate = |(file, text): &(String, String)| stubs::locate(file, text, &part.lab, name);
+        let locations: Vec<Location> = texts.iter().filter_map(locate).collect();
         Function {
             name: name.clone(),
-            place: places.iter().find(|place| place.task.is_some()).or(places.first()).cloned(),
+            location: locations
+                .iter()
+                .find(|location| location.task.is_some())
+                .or(locations.first())
+                .cloned(),
             written: !texts.iter().any(|(_, text)| stubs::is_stub(text, &part.lab, name)),
         }
     };
@@ -268,7 +277,8 @@ fn tests(
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
     let test = |name: &String| {
-        let (listed, edited) = scenarios.get(name).map_or((None, 0), |(one, edited)| (Some(one), *edited));
+        let (listed, edited) =
+            scenarios.get(name).map_or((None, 0), |(listed, edited)| (Some(listed), *edited));
         let last = last.get(name);
         Test {
             name: name.clone(),

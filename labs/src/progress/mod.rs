@@ -31,10 +31,10 @@ pub fn main(arguments: &ProgressArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     if arguments.run {
-        let begun = course.parts.iter().filter(|part| part.is_started());
-        let begun: Vec<String> = begun.map(|part| part.lab.clone()).collect();
-        if !begun.is_empty() {
-            run::run_quietly(&workspace, &begun)?;
+        let started = course.parts.iter().filter(|part| part.is_started());
+        let started: Vec<String> = started.map(|part| part.lab.clone()).collect();
+        if !started.is_empty() {
+            run::run_quietly(&workspace, &started)?;
             course = Course::load(&workspace)?;
         }
     }
@@ -62,18 +62,19 @@ fn table(course: &Course) -> String {
         let functions = format!("{written} of {}", part.functions.len());
         let tests = format!("{} of {}", part.passed().count(), part.tests.len());
         let points = part.points();
-        sum = sum.zip(points).map(|((earned, possible), (more, most))| (earned + more, possible + most));
-        let points = points.map_or("unknown".to_owned(), |(earned, most)| format!("{earned} of {most}"));
+        sum = sum
+            .zip(points)
+            .map(|((earned, possible), (part_earned, maximum))| (earned + part_earned, possible + maximum));
+        let points =
+            points.map_or("unknown".to_owned(), |(earned, maximum)| format!("{earned} of {maximum}"));
         out.push_str(&format!("{:<8}{functions:>17}{tests:>19}{points:>14}\n", part.lab));
     }
     match sum {
-        Some((earned, most)) => {
-            out.push_str(&format!("{:<44}{:>14}\n", "all", format!("{earned} of {most}")));
+        Some((earned, maximum)) => {
+            out.push_str(&format!("{:<44}{:>14}\n", "all", format!("{earned} of {maximum}")));
         }
-        None => out.push_str(
-            "\nPoints are shown once a part has been built. `cargo labs run` builds all \
-                parts.\n",
-        ),
+        None => out
+            .push_str("\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n"),
     }
     out
 }
@@ -93,15 +94,12 @@ fn describe_part(out: &mut String, part: &PartProgress) {
     let edited = part.tests.iter().filter(|test| test.edited).count();
     if edited > 0 {
         let results = match part.passed().count() + part.failed().count() {
-            all if all == edited => "these results".to_owned(),
+            count if count == edited => "these results".to_owned(),
             _ => format!("{edited} of these results"),
         };
-        entry(
-            "note",
-            &format!(
-                "The code has changed since {results}. To update them, run `cargo labs progress --run`."
-            ),
-        );
+        let note =
+            format!("The code has changed since {results}. To update them, run `cargo labs progress --run`.");
+        entry("note", &note);
     }
 }
 
@@ -111,18 +109,18 @@ pub(crate) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     match names.len().saturating_sub(MAX_LISTED) {
         // "and 1 more" would take as much space as the name.
         0 | 1 => names.join(", "),
-        more => format!("{}, and {more} more", names[..MAX_LISTED].join(", ")),
+        omitted => format!("{}, and {omitted} more", names[..MAX_LISTED].join(", ")),
     }
 }
 
 /// Describes the next task: a sentence, followed by helpful commands.
 pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
-    let (sentence, commands) = match next {
+    let (message, commands) = match next {
         NextTask::Write(part, function) => {
-            let place = function.place.as_ref();
-            let place = place.map(|place| format!("in {}, line {}", place.file, place.line));
-            let place = place.unwrap_or_else(|| format!("for {}", part.lab));
-            (format!("Next: write {} {place}.", function.name), vec!["cargo labs hint".to_owned()])
+            let location = function.location.as_ref();
+            let location = location.map(|location| format!("in {}, line {}", location.file, location.line));
+            let location = location.unwrap_or_else(|| format!("for {}", part.lab));
+            (format!("Next: write {} {location}.", function.name), vec!["cargo labs hint".to_owned()])
         }
         NextTask::Fix(_, test) => {
             let seed = if let Outcome::Failed(seed) = test.result { seed } else { 0 };
@@ -134,10 +132,10 @@ pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
             (format!("Next: run the tests for {}.", part.lab), vec![format!("cargo labs run {}", part.lab)])
         }
         NextTask::Done => {
-            let sentence = "All functions are implemented and all tests passed. To test with more seeds:";
-            (sentence.to_owned(), vec!["cargo labs stress lab".to_owned()])
+            let message = "All functions are implemented and all tests passed. To test with more seeds:";
+            (message.to_owned(), vec!["cargo labs stress lab".to_owned()])
         }
     };
     let commands: String = commands.iter().map(|command| format!("  {command}\n")).collect();
-    format!("{}\n{commands}", paragraph(&sentence, "", ""))
+    format!("{}\n{commands}", paragraph(&message, "", ""))
 }

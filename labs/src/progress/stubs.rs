@@ -27,26 +27,27 @@ pub fn is_stub(text: &str, part: &str, function: &str) -> bool {
 pub fn marked_functions(text: &str, part: &str) -> Vec<String> {
     let marker = format!("// region {part}:");
     let lines: Vec<&str> = text.lines().collect();
-    let markers = (0..lines.len()).filter(|at| lines[*at].trim_start().starts_with(&marker));
-    let function =
-        |at: usize| lines[at + 1..].iter().take(MAX_MARKER_DISTANCE).find_map(|line| declared_function(line));
+    let markers = (0..lines.len()).filter(|index| lines[*index].trim_start().starts_with(&marker));
+    let function = |index: usize| {
+        lines[index + 1..].iter().take(MAX_MARKER_DISTANCE).find_map(|line| declared_function(line))
+    };
     markers.filter_map(function).map(str::to_owned).collect()
 }
 
 /// Finds a function of this part in a file: the one with a marker, or else the first with this name.
 pub fn locate(file: &str, text: &str, part: &str, function: &str) -> Option<Location> {
     let lines: Vec<&str> = text.lines().collect();
-    let places = (0..lines.len()).filter(|at| declared_function(lines[*at]) == Some(function));
-    let places: Vec<Location> = places
-        .map(|at| Location { file: file.to_owned(), line: at + 1, task: task(&lines[..at], part) })
+    let locations = (0..lines.len()).filter(|index| declared_function(lines[*index]) == Some(function));
+    let locations: Vec<Location> = locations
+        .map(|index| Location { file: file.to_owned(), line: index + 1, task: task(&lines[..index], part) })
         .collect();
-    places.iter().find(|place| place.task.is_some()).or(places.first()).cloned()
+    locations.iter().find(|location| location.task.is_some()).or(locations.first()).cloned()
 }
 
 /// Returns the name of the function that this line declares.
 fn declared_function(line: &str) -> Option<&str> {
     let (before, after) = line.split_once("fn ")?;
-    let length = after.find(|letter: char| !letter.is_alphanumeric() && letter != '_')?;
+    let length = after.find(|character: char| !character.is_alphanumeric() && character != '_')?;
     let is_code = !before.contains("//") && (before.is_empty() || before.ends_with(' '));
     (is_code && length > 0 && after[length..].starts_with(['(', '<'])).then_some(&after[..length])
 }
@@ -54,6 +55,6 @@ fn declared_function(line: &str) -> Option<&str> {
 /// Returns the task description from this part's marker directly above a function.
 fn task(lines_above: &[&str], part: &str) -> Option<String> {
     let marker = format!("// region {part}:");
-    let near = lines_above.iter().rev().take(MAX_MARKER_DISTANCE).take_while(|line| line.trim() != "}");
-    near.filter_map(|line| line.trim().strip_prefix(&marker)).map(|task| task.trim().to_owned()).next()
+    let nearby = lines_above.iter().rev().take(MAX_MARKER_DISTANCE).take_while(|line| line.trim() != "}");
+    nearby.filter_map(|line| line.trim().strip_prefix(&marker)).map(|task| task.trim().to_owned()).next()
 }

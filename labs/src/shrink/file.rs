@@ -42,21 +42,21 @@ pub struct Schedule {
 }
 
 /// Writes a seed as a number or, if it is too large for TOML, as a string.
-fn write_seed<S: Serializer>(seed: &u64, to: S) -> Result<S::Ok, S::Error> {
+fn write_seed<S: Serializer>(seed: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     match i64::try_from(*seed) {
-        Ok(small) => to.serialize_i64(small),
-        Err(_) => to.serialize_str(&seed.to_string()),
+        Ok(number) => serializer.serialize_i64(number),
+        Err(_) => serializer.serialize_str(&seed.to_string()),
     }
 }
 
-fn read_seed<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+fn read_seed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Seed {
         Number(u64),
         Text(String),
     }
-    let seed = match Seed::deserialize(from) {
+    let seed = match Seed::deserialize(deserializer) {
         Ok(Seed::Number(seed)) => Some(seed),
         Ok(Seed::Text(text)) => text.parse().ok(),
         Err(_) => None,
@@ -91,13 +91,13 @@ impl Schedule {
     /// # Errors
     /// Returns an error if the file cannot be read, is not a schedule, or has a different format version.
     pub fn read(path: &Path) -> Result<Schedule, CliError> {
-        let place = path.display();
-        let text = tracecheck::text::read(path).map_err(|why| {
+        let shown_path = path.display();
+        let text = tracecheck::text::read(path).map_err(|error| {
             CliError::usage(format!(
-                "cannot read the schedule {place}: {why}. Specify a test and a seed, or a shrunk-run file"
+                "cannot read the schedule {shown_path}: {error}. Specify a test and a seed, or a shrunk-run file"
             ))
         })?;
-        Schedule::parse(&text).map_err(|what| CliError::usage(format!("{place} {what}")))
+        Schedule::parse(&text).map_err(|error| CliError::usage(format!("{shown_path} {error}")))
     }
 
     /// Parses the contents of a file.
@@ -105,27 +105,23 @@ impl Schedule {
     /// # Errors
     /// On error, returns a phrase to follow the file name, for example "is not …".
     pub fn parse(text: &str) -> anyhow::Result<Schedule> {
-        let table: toml_edit::DocumentMut = text.parse().map_err(|why: toml_edit::TomlError| {
-            anyhow!("is not a valid schedule: invalid TOML: {}", one_line(why.message()))
+        let table: toml_edit::DocumentMut = text.parse().map_err(|error: toml_edit::TomlError| {
+            anyhow!("is not a valid schedule: invalid TOML: {}", one_line(error.message()))
         })?;
         match table.get("schedule").map(|format| format.as_integer()) {
-            None => {
-                bail!(
-                    "is not a shrunk-run schedule: it has no `schedule = 1` line. Use a file written by \
-                    `cargo labs shrink`"
-                );
-            }
             Some(Some(FORMAT_VERSION)) => {}
-            Some(_) => {
-                bail!(
-                    "was written by another version of raftlab: shrink the run again with `cargo labs shrink`"
-                );
-            }
+            Some(_) => bail!(
+                "was written by another version of raftlab: shrink the run again with `cargo labs shrink`"
+            ),
+            None => bail!(
+                "is not a shrunk-run schedule: it has no `schedule = 1` line. Use a file written by \
+                 `cargo labs shrink`"
+            ),
         }
-        toml_edit::de::from_str(text).map_err(|why| {
+        toml_edit::de::from_str(text).map_err(|error| {
             anyhow!(
                 "is not a valid schedule: {}. Correct the file, or shrink the run again",
-                one_line(why.message())
+                one_line(error.message())
             )
         })
     }

@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 /// Runs the command.
 pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
-    let out = arguments.out.as_deref().map(absolute).transpose()?;
+    let out = arguments.out.as_deref().map(output_path).transpose()?;
     let (suites, kit) = suites(arguments.binary.as_deref(), std::slice::from_ref(&arguments.test))?;
     let (suite, test) = run::find_scenario(&suites, &arguments.test)?;
     let program = &suite.binary;
@@ -72,34 +72,33 @@ pub(crate) fn write(schedule: &Schedule, shrunk: &ShrunkLine, path: &Path) -> Re
     let parent = path.parent().unwrap_or(Path::new("/"));
     let written = std::fs::create_dir_all(parent).and_then(|()| {
         // A full disk must not destroy the file saved for an earlier failure.
-        let part = tempfile::NamedTempFile::new_in(parent)?;
-        std::fs::write(part.path(), text)?;
-        part.persist(path).map(drop).map_err(|why| why.error)
+        let temporary = tempfile::NamedTempFile::new_in(parent)?;
+        std::fs::write(temporary.path(), text)?;
+        temporary.persist(path).map(drop).map_err(|error| error.error)
     });
-    written.map_err(|why| {
+    written.map_err(|error| {
         CliError::usage(format!(
-            "cannot write the shrunk run to {}: {why}. Choose another file with --out",
+            "cannot write the shrunk run to {}: {error}. Choose another file with --out",
             path.display()
         ))
     })
 }
 
-fn absolute(path: &Path) -> Result<PathBuf, CliError> {
+fn output_path(path: &Path) -> Result<PathBuf, CliError> {
     if path.is_dir() {
         return Err(CliError::usage(format!(
             "--out expects a file, but {} is a directory: add a file name, for example run.toml",
             path.display()
         )));
     }
-    std::path::absolute(path)
-        .map_err(|why| CliError::usage(format!("invalid path {}: {why}", path.display())))
+    run::absolute(path)
 }
 
 /// Returns the path relative to the current directory, if it is below it.
 pub(crate) fn relative(path: &Path) -> String {
-    let here = std::env::current_dir().ok();
-    let short = here.as_ref().and_then(|here| path.strip_prefix(here).ok());
-    short.unwrap_or(path).display().to_string()
+    let current_dir = std::env::current_dir().ok();
+    let relative = current_dir.as_ref().and_then(|current_dir| path.strip_prefix(current_dir).ok());
+    relative.unwrap_or(path).display().to_string()
 }
 
 impl Binary {
@@ -134,17 +133,18 @@ impl Binary {
         })
     }
 
-    /// Runs a scenario with a plan. If the run fails, its report shows `again` as the replay command.
+    /// Runs a scenario with a plan. If the run fails, its report shows `replay_command` as the replay command.
     pub fn run_with_plan(
         &self,
         (name, seed): (&str, u64),
         plan: &Plan,
-        again: &str,
+        replay_command: &str,
         trace: Option<&Path>,
     ) -> Result<RunLine, CliError> {
         let plan = serde_json::to_string(plan).expect("numbers and flags always serialize");
         let mut command = self.command("run");
-        command.args(["--names", name, "--seed", &seed.to_string(), "--plan", &plan, "--again", again]);
+        command.args(["--names", name, "--seed", &seed.to_string()]);
+        command.args(["--plan", &plan, "--again", replay_command]);
         if let Some(trace) = trace {
             command.arg("--trace-file").arg(trace);
         }

@@ -10,11 +10,7 @@ const MAX_LISTED: usize = 12;
 /// Renders the description for the terminal.
 pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("{}, seed {}: shrunk after {} runs\n\n", shrunk.scenario, shrunk.seed, shrunk.runs);
-    row(&mut out, "happened", &shrunk.sentence);
-    row(&mut out, "smaller", &changes(shrunk));
-    for line in describe_remaining(shrunk, MAX_LISTED) {
-        row(&mut out, "left", &line);
-    }
+    summarize(&mut out, shrunk, MAX_LISTED);
     for note in notes(shrunk) {
         row(&mut out, "note", &note);
     }
@@ -26,11 +22,7 @@ pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
 /// Renders the file's header comment, without comment prefixes.
 pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("A shrunk failing run of {}, seed {}.\n\n", shrunk.scenario, shrunk.seed);
-    row(&mut out, "happened", &shrunk.sentence);
-    row(&mut out, "smaller", &changes(shrunk));
-    for line in describe_remaining(shrunk, usize::MAX) {
-        row(&mut out, "left", &line);
-    }
+    summarize(&mut out, shrunk, usize::MAX);
     out.push_str(&format!("  {:<12}cargo labs replay {}\n", "replay", shell_word(path)));
     out.push_str(&format!("  {:<12}cargo labs replay {} {}\n", "whole", shrunk.scenario, shrunk.seed));
     out
@@ -38,32 +30,32 @@ pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
 
 /// Returns the reduction, for example `events 1003 → 117, faults 5 → 0`. Omits counts that were zero to begin with.
 pub fn changes(shrunk: &ShrunkLine) -> String {
-    let (before, after) = (&shrunk.before, &shrunk.after);
+    let ShrunkLine { before, after, .. } = shrunk;
     if before == after {
         return "nothing could be removed".to_owned();
     }
-    let seconds = |extent: &RunSize| format!("{:.1} s", extent.virtual_ns as f64 / 1e9);
+    let seconds = |size: &RunSize| format!("{:.1} s", size.virtual_ns as f64 / 1e9);
     let mut parts = vec![format!("events {} → {}", before.events, after.events)];
     parts.push(format!("time {} → {}", seconds(before), seconds(after)));
-    for (what, before, after) in [
+    for (label, before, after) in [
         ("faults", before.faults, after.faults),
         ("lost or delayed messages", before.losses, after.losses),
         ("clients", before.clients, after.clients),
     ] {
         if before > 0 {
-            parts.push(format!("{what} {before} → {after}"));
+            parts.push(format!("{label} {before} → {after}"));
         }
     }
     parts.join(", ").replace(" → ", "\u{a0}→\u{a0}")
 }
 
-/// Describes what remains in the run, one item per line: at most `most` faults, and the restrictions of the plan.
-pub(crate) fn describe_remaining(shrunk: &ShrunkLine, most: usize) -> Vec<String> {
+/// Describes what remains in the run, one item per line: at most `max_faults` faults, and the restrictions of the plan.
+pub(crate) fn describe_remaining(shrunk: &ShrunkLine, max_faults: usize) -> Vec<String> {
     let line = |fault: &scenario::Fault| format!("{:.3} s\u{a0} {}", fault.t_ns as f64 / 1e9, fault.what);
-    let mut lines: Vec<String> = shrunk.faults.iter().take(most).map(line).collect();
+    let mut lines: Vec<String> = shrunk.faults.iter().take(max_faults).map(line).collect();
     match shrunk.faults.len() {
         0 => lines.push("no faults".to_owned()),
-        all if all > most => lines.push(format!("… and {} more", all - most)),
+        count if count > max_faults => lines.push(format!("… and {} more", count - max_faults)),
         _ => {}
     }
     if shrunk.plan.prompt {
@@ -78,6 +70,12 @@ pub(crate) fn describe_remaining(shrunk: &ShrunkLine, most: usize) -> Vec<String
         lines.push(format!("{} {verb} nothing", idle.join(", ")));
     }
     lines
+}
+
+fn summarize(out: &mut String, shrunk: &ShrunkLine, max_faults: usize) {
+    row(out, "happened", &shrunk.sentence);
+    row(out, "smaller", &changes(shrunk));
+    describe_remaining(shrunk, max_faults).iter().for_each(|line| row(out, "left", line));
 }
 
 fn notes(shrunk: &ShrunkLine) -> Vec<String> {

@@ -45,7 +45,8 @@ pub(super) struct Response {
 
 impl Request {
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, CliError> {
-        serde_json::from_slice(&self.body).map_err(|why| CliError::usage(format!("invalid request: {why}")))
+        serde_json::from_slice(&self.body)
+            .map_err(|error| CliError::usage(format!("invalid request: {error}")))
     }
 }
 
@@ -66,8 +67,8 @@ impl Response {
         Response::new("200 OK", "text/plain; charset=utf-8", text)
     }
 
-    pub(super) fn bad_request(sentence: String) -> Response {
-        Response::new("400 Bad Request", "text/plain; charset=utf-8", sentence)
+    pub(super) fn bad_request(message: String) -> Response {
+        Response::new("400 Bad Request", "text/plain; charset=utf-8", message)
     }
 
     pub(super) fn not_found() -> Response {
@@ -78,17 +79,14 @@ impl Response {
 impl HttpServer {
     /// Listens on this port; 0 selects a free one.
     pub(super) fn open(port: u16) -> Result<HttpServer, CliError> {
-        let taken = |why| {
-            CliError::usage(format!(
-                "cannot listen on port {port}: {why}. Choose another port with \
-                --port"
-            ))
+        let listen_error = |error| {
+            CliError::usage(format!("cannot listen on port {port}: {error}. Choose another port with --port"))
         };
-        let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(taken)?;
-        let address = socket.local_addr().map_err(taken)?;
+        let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(listen_error)?;
+        let address = socket.local_addr().map_err(listen_error)?;
         // The keys of `RandomState` come from the system's random number generator.
-        let word = || RandomState::new().build_hasher().finish();
-        Ok(HttpServer { socket, address, secret: format!("{:016x}{:016x}", word(), word()) })
+        let random_u64 = || RandomState::new().build_hasher().finish();
+        Ok(HttpServer { socket, address, secret: format!("{:016x}{:016x}", random_u64(), random_u64()) })
     }
 
     pub(super) fn url(&self) -> String {
@@ -98,16 +96,18 @@ impl HttpServer {
     /// Serves requests until the process ends.
     pub(super) fn serve(
         self,
-        answer: impl Fn(Request) -> Response + Send + Sync + 'static,
+        handler: impl Fn(Request) -> Response + Send + Sync + 'static,
     ) -> Result<ExitCode, CliError> {
-        let (answer, secret, address) = (Arc::new(answer), Arc::new(self.secret), self.address);
-        for stream in self.socket.incoming() {
+        let handler = Arc::new(handler);
+        let HttpServer { socket, address, secret } = self;
+        for stream in socket.incoming() {
             // The client has already disconnected.
             let Ok(stream) = stream else { continue };
-            let (answer, secret) = (answer.clone(), secret.clone());
+            let handler = handler.clone();
+            let secret = secret.clone();
             std::thread::spawn(move || {
                 // The client has disconnected or sent an invalid request. Neither needs to be reported.
-                let _ = handle(stream, &secret, address, &*answer);
+                let _ = handle(stream, &secret, address, &*handler);
             });
         }
         Ok(ExitCode::SUCCESS)
@@ -118,12 +118,12 @@ fn handle(
     mut stream: TcpStream,
     secret: &str,
     address: SocketAddr,
-    answer: &dyn Fn(Request) -> Response,
+    handler: &dyn Fn(Request) -> Response,
 ) -> io::Result<()> {
     stream.set_read_timeout(Some(READ_TIMEOUT))?;
     stream.set_nodelay(true)?;
     let reply = match read(&mut stream, secret, address)? {
-        Some(request) => answer(request),
+        Some(request) => handler(request),
         None => Response::not_found(),
     };
     let head = format!(
@@ -140,18 +140,18 @@ fn handle(
 
 /// Reads a request. Returns `None` if its host or secret is wrong.
 fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result<Option<Request>> {
-    let invalid = |why: &str| io::Error::new(ErrorKind::InvalidData, why.to_owned());
+    let invalid = |reason: &str| io::Error::new(ErrorKind::InvalidData, reason.to_owned());
     let mut bytes = Vec::new();
-    let mut piece = [0; 4096];
+    let mut buffer = [0; 4096];
     loop {
-        let count = stream.read(&mut piece)?;
+        let count = stream.read(&mut buffer)?;
         if count == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        bytes.extend_from_slice(&piece[..count]);
+        bytes.extend_from_slice(&buffer[..count]);
         let mut headers = [httparse::EMPTY_HEADER; 64];
         let mut parsed = httparse::Request::new(&mut headers);
-        let head = parsed.parse(&bytes).map_err(|why| invalid(&why.to_string()))?;
+        let head = parsed.parse(&bytes).map_err(|reason| invalid(&reason.to_string()))?;
         let httparse::Status::Complete(head) = head else {
             if bytes.len() > MAX_HEAD_BYTES {
                 return Err(invalid("the request head is too long"));
@@ -159,19 +159,20 @@ fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result
             continue;
         };
         let header = |name: &str| {
-            let found = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-            std::str::from_utf8(found.value).ok()
+            let header = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+            std::str::from_utf8(header.value).ok()
         };
         // Checking the host prevents DNS rebinding attacks.
-        let own = [format!("{address}"), format!("localhost:{}", address.port())];
-        let is_here = header("host").is_some_and(|host| own.iter().any(|own| own == host));
+        let hosts = [format!("{address}"), format!("localhost:{}", address.port())];
+        let is_local = header("host").is_some_and(|host| hosts.iter().any(|expected| expected == host));
         let path =
             parsed.path.and_then(|path| path.strip_prefix('/')?.strip_prefix(secret)?.strip_prefix('/'));
-        let (Some(path), true) = (path, is_here) else { return Ok(None) };
+        let (Some(path), true) = (path, is_local) else { return Ok(None) };
         let length = header("content-length").map_or(Ok(0), str::parse::<usize>);
         let length = length.ok().filter(|length| *length <= MAX_BODY_BYTES);
         let length = length.ok_or_else(|| invalid("the request body is too long"))?;
-        let (method, path) = (parsed.method.unwrap_or_default().to_owned(), path.to_owned());
+        let method = parsed.method.unwrap_or_default().to_owned();
+        let path = path.to_owned();
         let mut body = bytes.split_off(head);
         let rest = length.saturating_sub(body.len());
         stream.take(rest as u64).read_to_end(&mut body)?;

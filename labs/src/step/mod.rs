@@ -70,9 +70,9 @@ struct Shared {
 /// Runs the command until the user stops it.
 pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
-    let sharded =
-        |what: &String| shards::read_script(Path::new(what)).or(what.starts_with("lab6").then(Vec::new));
-    if let Some(steps) = arguments.what.as_ref().and_then(sharded) {
+    let shard_script =
+        |name: &String| shards::read_script(Path::new(name)).or(name.starts_with("lab6").then(Vec::new));
+    if let Some(steps) = arguments.what.as_ref().and_then(shard_script) {
         if arguments.export.is_some() || arguments.seed.is_some() {
             return Err(CliError::usage(
                 "lab 6 is stepped in the terminal, from a fresh store: run `cargo labs step lab6`. To inspect a test's \
@@ -91,13 +91,13 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let parts = configurations(arguments.servers);
     let script = match &arguments.what {
         None => Script { head: parts[default_configuration(&workspace)].1.clone(), steps: Vec::new() },
-        Some(what) => match (trace_run_id(what), arguments.seed) {
+        Some(name) => match (trace_run_id(name), arguments.seed) {
             // The same test and seed give the same run, played with the current code.
             (Some(RunId { name, seed }), None) => script_for_run(&program, &name, seed, &workspace.root)?,
-            (None, None) if !what.starts_with("lab") || Path::new(what).exists() => {
-                read(what, &workspace.root)?
+            (None, None) if !name.starts_with("lab") || Path::new(name).exists() => {
+                read(name, &workspace.root)?
             }
-            (_, seed) => script_for_run(&program, what, seed.unwrap_or(0), &workspace.root)?,
+            (_, seed) => script_for_run(&program, name, seed.unwrap_or(0), &workspace.root)?,
         },
     };
     let questions = match &arguments.questions {
@@ -115,7 +115,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     if let Some(file) = &arguments.export {
         let page = page(&session.data(&program, &script, None)?, false);
         std::fs::write(file, page)
-            .map_err(|why| CliError::usage(format!("cannot write {}: {why}", file.display())))?;
+            .map_err(|error| CliError::usage(format!("cannot write {}: {error}", file.display())))?;
         println!("wrote {}, a standalone page that works without a server", file.display());
         return Ok(ExitCode::SUCCESS);
     }
@@ -125,15 +125,15 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let code = Mutex::new(CurrentBuild { program, build: 0, error: None });
     let shared = Arc::new(Shared { code, built: Condvar::new(), session, workspace });
     if arguments.binary.is_none() {
-        let watching = shared.clone();
-        std::thread::spawn(move || watching.rebuild_after_edits());
+        let watcher = shared.clone();
+        std::thread::spawn(move || watcher.rebuild_after_edits());
     }
-    let news = match arguments.questions {
+    let note = match arguments.questions {
         None => "Whenever you save your code, the page replays the same steps with the new version.",
         Some(_) => "Only you can see your answers.",
     };
     // Print this in a single write, because a program that launches this command may read only the URL.
-    let message = format!("Your Raft: {}\nPress Ctrl-C to stop. {news}\n", server.url());
+    let message = format!("Your Raft: {}\nPress Ctrl-C to stop. {note}\n", server.url());
     print!("{message}");
     if !arguments.no_browser && open::that_detached(server.url()).is_err() {
         println!("Cannot launch a browser. Open the URL manually.");
@@ -146,9 +146,9 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
 fn configurations(servers: u8) -> Vec<(&'static str, String)> {
     let first = |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
     // The configuration that a lab 4B script attacks.
-    let attacked = |servers, voters, mode| {
-        let all = first(servers);
-        format!("servers {all}\nreal {all}\nvoters {}\nreplicate\nmode {mode}", first(voters))
+    let attack_setup = |servers, voters, mode| {
+        let names = first(servers);
+        format!("servers {names}\nreal {names}\nvoters {}\nreplicate\nmode {mode}", first(voters))
     };
     let names = first(servers);
     let base = format!("servers {names}\nreal {names}\ninvariants");
@@ -160,9 +160,9 @@ fn configurations(servers: u8) -> Vec<(&'static str, String)> {
             "membership changes (lab 4)",
             "servers s1 s2 s3 s4 s5\nreal s1 s2 s3 s4 s5\nvoters s1 s2 s3\ninvariants\nreplicate".to_owned(),
         ),
-        ("4B: no joint configuration", attacked(5, 5, "unsafe-no-joint")),
-        ("4B: no committed no-op first", attacked(7, 6, "unsafe-no-noop-barrier")),
-        ("4B: new members vote immediately", attacked(7, 5, "unsafe-early-vote")),
+        ("4B: no joint configuration", attack_setup(5, 5, "unsafe-no-joint")),
+        ("4B: no committed no-op first", attack_setup(7, 6, "unsafe-no-noop-barrier")),
+        ("4B: new members vote immediately", attack_setup(7, 5, "unsafe-early-vote")),
     ]
 }
 
@@ -203,17 +203,16 @@ pub fn convert_run(
     seed: u64,
     root: &Path,
 ) -> Result<(Script, Vec<String>), CliError> {
-    let mut named = program.list()?;
-    named.retain(|one| one.name.starts_with(scenario::current_name(test)));
-    let is_seeded = named.iter().all(|one| one.seeded);
-    let named: Vec<String> = named.into_iter().map(|one| one.name).collect();
-    let [name] = &named[..] else {
-        return Err(CliError::usage(match &named[..] {
+    let mut matches = program.list()?;
+    matches.retain(|scenario| scenario.name.starts_with(scenario::current_name(test)));
+    let is_seeded = matches.iter().all(|scenario| scenario.seeded);
+    let matches: Vec<String> = matches.into_iter().map(|scenario| scenario.name).collect();
+    let [name] = &matches[..] else {
+        return Err(CliError::usage(match &matches[..] {
             [] => format!("no Raft test starts with `{test}`: run `cargo labs progress` to list the tests"),
-            several => format!(
-                "`{test}` is ambiguous: {}. Use a longer prefix or the full name",
-                several.join(" or ")
-            ),
+            names => {
+                format!("`{test}` is ambiguous: {}. Use a longer prefix or the full name", names.join(" or "))
+            }
         }));
     };
     if let Some(file) = script_path(name, root).filter(|_| !is_seeded) {
@@ -221,17 +220,11 @@ pub fn convert_run(
     }
     let mut command = program.command("retell");
     command.args([name, &seed.to_string()]);
-    let mut converted = None;
-    let status = program.messages(command, |message| match message {
-        Line::Retold { script } => {
-            let notes =
-                script.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect();
-            converted = Some(Script::parse(&script).map(|script| (script, notes)).map_err(CliError::failed));
-        }
-        Line::Refused { sentence } => converted = Some(Err(CliError::usage(sentence))),
-        _ => {}
+    let script = program.query(command, "convert this run to a script", |line| {
+        if let Line::Retold { script } = line { Some(script.clone()) } else { None }
     })?;
-    converted.unwrap_or_else(|| Err(program.no_answer_error("convert this run to a script", status)))
+    let notes = script.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect();
+    Ok((Script::parse(&script)?, notes))
 }
 
 /// Returns the script of a Raft test that does not depend on the seed. Unseeded tests without a script are
@@ -244,22 +237,23 @@ pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
 }
 
 /// Reads a script from a file or from a demo.
-fn read(what: &str, root: &Path) -> Result<Script, CliError> {
-    let demo = root.join("labs/demos").join(format!("{what}.script"));
-    let file = if !Path::new(what).exists() && demo.is_file() { &demo } else { Path::new(what) };
-    let text = tracecheck::text::read(file).map_err(|why| {
+fn read(name: &str, root: &Path) -> Result<Script, CliError> {
+    let demo = root.join("labs/demos").join(format!("{name}.script"));
+    let file = if !Path::new(name).exists() && demo.is_file() { &demo } else { Path::new(name) };
+    let text = tracecheck::text::read(file).map_err(|error| {
         CliError::usage(format!(
-            "{what} is neither a script nor a demo: {why}. `cargo labs demo` lists the demos, and `cargo \
+            "{name} is neither a script nor a demo: {error}. `cargo labs demo` lists the demos, and `cargo \
              labs explore` writes scripts"
         ))
     })?;
-    Script::parse(&text).map_err(|why| CliError::usage(format!("{what}: {why}")))
+    Script::parse(&text).map_err(|error| CliError::usage(format!("{name}: {error}")))
 }
 
 /// Renders the page with this data. An exported page sends no requests.
-fn page(data: &str, asks: bool) -> String {
-    let (style, script) = (format!("{THEME_CSS}{STYLE}"), SCRIPTS.concat());
-    let parts = Parts { markup: MARKUP, style: &style, script: &script, asks };
+fn page(data: &str, is_live: bool) -> String {
+    let style = format!("{THEME_CSS}{STYLE}");
+    let script = SCRIPTS.concat();
+    let parts = Parts { markup: MARKUP, style: &style, script: &script, asks: is_live };
     parts.with("Your Raft servers, step by step", data)
 }
 
@@ -286,7 +280,7 @@ impl Shared {
 
     fn handle(&self, request: &Request, first: &Script) -> Response {
         let (program, number) = self.program();
-        let answered = match (request.method.as_str(), request.path.as_str()) {
+        let response = match (request.method.as_str(), request.path.as_str()) {
             ("GET", "") => {
                 self.session.data(&program, first, Some(number)).map(|data| Response::html(page(&data, true)))
             }
@@ -302,21 +296,21 @@ impl Shared {
             ("POST", "play") => request.json::<PlayRequest>().and_then(|PlayRequest { script, known }| {
                 self.session
                     .play(&program, &script, known)
-                    .map(|played| Response::json(played.json(&json!({}))))
+                    .map(|result| Response::json(result.json(&json!({}))))
             }),
             ("POST", "keep") => request.json::<SaveRequest>().and_then(|SaveRequest { script, name }| {
                 session::save(&self.workspace.root, program.directory(), &name, &script).map(Response::text)
             }),
             _ => return Response::not_found(),
         };
-        answered.unwrap_or_else(|why| Response::bad_request(why.to_string()))
+        response.unwrap_or_else(|error| Response::bad_request(error.to_string()))
     }
 
     /// Waits for a build newer than the one the page last saw.
     fn wait_for_build(&self, seen: u64) -> serde_json::Value {
         let code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
-        let waited = self.built.wait_timeout_while(code, BUILD_POLL_TIMEOUT, |code| code.build == seen);
-        let (code, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let result = self.built.wait_timeout_while(code, BUILD_POLL_TIMEOUT, |code| code.build == seen);
+        let (code, _) = result.unwrap_or_else(PoisonError::into_inner);
         json!({ "build": code.build, "error": code.error })
     }
 
@@ -340,7 +334,7 @@ impl Shared {
                     None
                 }
                 Ok(build::Build::Failed(errors)) => Some(errors),
-                Err(why) => Some(why.to_string()),
+                Err(error) => Some(error.to_string()),
             };
             code.build += 1;
             self.built.notify_all();

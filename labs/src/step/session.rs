@@ -71,14 +71,14 @@ pub(super) struct PlayResult {
     /// The servers and messages after each step that the page has not seen yet, as JSON.
     moments: Vec<String>,
     /// Why the run stopped; `None` if no rule was broken.
-    ended: Option<RunEnding>,
+    ending: Option<RunEnding>,
 }
 
 impl PlayResult {
     /// Serializes the result together with these additional JSON fields.
-    pub(super) fn json(&self, more: &Value) -> String {
-        let mut rest = more.clone();
-        rest["ended"] = json!(self.ended);
+    pub(super) fn json(&self, fields: &Value) -> String {
+        let mut rest = fields.clone();
+        rest["ended"] = json!(self.ending);
         // Drops the opening brace, so that the fields continue the object.
         format!("{{\"moments\":[{}],{}", self.moments.join(","), &rest.to_string()[1..])
     }
@@ -138,10 +138,10 @@ impl Session {
         script: &Script,
         build: Option<u64>,
     ) -> Result<String, CliError> {
-        let played = self.play(program, script, 0)?;
+        let result = self.play(program, script, 0)?;
         let parts: Vec<Value> =
             self.parts.iter().map(|(name, head)| json!({ "name": name, "head": head })).collect();
-        Ok(played.json(&json!({
+        Ok(result.json(&json!({
             "live": build.is_some(), "build": build.unwrap_or(0), "title": "What happened, step by step",
             "head": script.head, "steps": script.steps, "parts": parts, "questions": self.questions,
         })))
@@ -156,13 +156,14 @@ impl Session {
     ) -> Result<PlayResult, CliError> {
         // The runs share their files, so only one can be played at a time.
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let (file, trace) = (self.folder.path().join("steps.script"), self.folder.path().join("trace.jsonl"));
-        let unwritten = |why| CliError::failed(format!("cannot write {}: {why}", file.display()));
-        fs::write(&file, script.text()).map_err(unwritten)?;
+        let file = self.folder.path().join("steps.script");
+        let trace = self.folder.path().join("trace.jsonl");
+        fs::write(&file, script.text()).with_context(|| format!("cannot write {}", file.display()))?;
         let mut command = program.command("play");
         command.arg("--script").arg(&file).arg("--trace-file").arg(&trace);
         command.args(["--moments-after", &known.to_string()]);
-        let (mut moments, mut played) = (Vec::new(), None);
+        let mut moments = Vec::new();
+        let mut result = None;
         let status = program.lines(&mut command, |line| {
             // These lines are not parsed, because there can be thousands and only the page reads them.
             if let Some(moment) =
@@ -172,17 +173,17 @@ impl Session {
                 return;
             }
             match serde_json::from_str(line) {
-                Ok(Line::Run(line)) => played = Some(Ok(line)),
+                Ok(Line::Run(line)) => result = Some(Ok(line)),
                 Ok(Line::Refused { sentence }) => {
-                    played = Some(Err(CliError::usage(strip_location(&sentence, &file))));
+                    result = Some(Err(CliError::usage(strip_location(&sentence, &file))));
                 }
                 _ => {}
             }
         })?;
-        let run = played.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
+        let run = result.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
         last.clone_from(script);
-        let ended = (run.verdict != RunVerdict::Pass).then(|| run_ending(&run, &trace));
-        Ok(PlayResult { moments, ended })
+        let ending = (run.verdict != RunVerdict::Pass).then(|| run_ending(&run, &trace));
+        Ok(PlayResult { moments, ending })
     }
 
     /// Returns the last run as a `tracecheck view` page.
@@ -190,53 +191,55 @@ impl Session {
         let _last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let (trace, page) = (self.folder.path().join("trace.jsonl"), self.folder.path().join("trace.html"));
         // Both programs are built together, in the same directory.
-        let program = std::env::current_exe().map(|own| own.with_file_name("tracecheck")).unwrap_or_default();
+        let program =
+            std::env::current_exe().map(|path| path.with_file_name("tracecheck")).unwrap_or_default();
         let program = program.with_extension(std::env::consts::EXE_EXTENSION);
-        let made = Command::new(&program).arg("view").arg(&trace).arg("--output").arg(&page).output();
-        made.and_then(|_| fs::read_to_string(&page)).map_err(|why| {
-            CliError::failed(format!("cannot show the trace with {}: {why}", program.display()))
+        let output = Command::new(&program).arg("view").arg(&trace).arg("--output").arg(&page).output();
+        output.and_then(|_| fs::read_to_string(&page)).map_err(|error| {
+            CliError::failed(format!("cannot show the trace with {}: {error}", program.display()))
         })
     }
 }
 
 /// Removes the file name and line number from an error in a script, because the user has never seen that file.
-fn strip_location(sentence: &str, file: &Path) -> String {
-    let why = sentence.strip_prefix(&format!("{}: ", file.display())).unwrap_or(sentence);
-    if let Some((_, step)) = why.split_once(" cannot be read: ") {
+fn strip_location(message: &str, file: &Path) -> String {
+    let reason = message.strip_prefix(&format!("{}: ", file.display())).unwrap_or(message);
+    if let Some((_, step)) = reason.split_once(" cannot be read: ") {
         return format!("invalid step: {step}");
     }
-    let numbered = why.strip_prefix("line ").and_then(|why| why.split_once(": "));
-    numbered.map_or(why, |(_, why)| why).to_owned()
+    let numbered = reason.strip_prefix("line ").and_then(|reason| reason.split_once(": "));
+    numbered.map_or(reason, |(_, reason)| reason).to_owned()
 }
 
 /// Returns why a run ended, and the events that prove it.
 fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let text = fs::read_to_string(trace).unwrap_or_default();
-    let judged = tracecheck::judge_text(&text).ok().map(|(_, verdicts)| verdicts);
+    let verdicts = tracecheck::judge_text(&text).ok().map(|(_, verdicts)| verdicts);
     // An unsafe mode may break other rules first, which this run does not check.
-    let its_rule = run.cause.as_ref().and_then(|cause| cause.rule.as_deref());
-    let mut failed = judged.iter().flat_map(|verdicts| verdicts.failed());
-    let violation = failed.find(|violation| its_rule.is_none_or(|rule| violation.rule.id == rule));
+    let rule_id = run.cause.as_ref().and_then(|cause| cause.rule.as_deref());
+    let mut failed = verdicts.iter().flat_map(|verdicts| verdicts.failed());
+    let violation = failed.find(|violation| rule_id.is_none_or(|rule| violation.rule.id == rule));
     // The trace also reports failures that do not violate any rule in the catalogue.
     let is_rule = violation.is_some_and(|violation| tracecheck::rule(violation.rule.id).is_some());
-    let sentence = run.cause.as_ref().map(|cause| cause.sentence.clone());
+    let message = run.cause.as_ref().map(|cause| cause.sentence.clone());
     let report = run.report.clone().unwrap_or_default();
-    let (records, t_ns) = (parse_records(&text), run.virtual_ns);
+    let records = parse_records(&text);
+    let t_ns = run.virtual_ns;
     let printed = printed_lines(&records);
     let Some(violation) = violation else {
         let sentence =
-            sentence.unwrap_or_else(|| report.lines().next().unwrap_or("the run failed").to_owned());
+            message.unwrap_or_else(|| report.lines().next().unwrap_or("the run failed").to_owned());
         return RunEnding { rule: None, sentence, should: None, witnesses: Vec::new(), t_ns, printed };
     };
-    let when = |at: Stamp| records.iter().find(|record| record.at == at).map_or(0, |record| record.t_ns);
+    let time_of = |at: Stamp| records.iter().find(|record| record.at == at).map_or(0, |record| record.t_ns);
     let witness = |witness: &tracecheck::Witness| Witness {
-        t_ns: when(witness.at),
+        t_ns: time_of(witness.at),
         server: witness.at.node.to_string(),
         note: witness.note.clone(),
     };
     RunEnding {
         rule: is_rule.then(|| format!("{} broken", violation.rule.id)),
-        sentence: sentence.unwrap_or_else(|| violation.sentence.clone()),
+        sentence: message.unwrap_or_else(|| violation.sentence.clone()),
         should: if is_rule {
             Some(format!("{} ({})", violation.rule.sentence, violation.rule.source))
         } else {
@@ -268,22 +271,24 @@ fn parse_records(text: &str) -> Vec<Record> {
 
 /// Saves the steps as a script, which becomes one of the student's own tests. Returns the commands that play it.
 pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> Result<String, CliError> {
-    let fits = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || "-_".contains(letter);
-    if name.is_empty() || name.len() > 60 || !name.chars().all(fits) {
+    let is_allowed = |character: char| {
+        character.is_ascii_lowercase() || character.is_ascii_digit() || "-_".contains(character)
+    };
+    if name.is_empty() || name.len() > 60 || !name.chars().all(is_allowed) {
         return Err(CliError::usage(format!(
             "invalid name `{name}`; use lowercase letters, digits, - and _"
         )));
     }
     let folder = package.join("tests/labs/mine");
     let file = folder.join(format!("{name}.script"));
-    let shown = file.strip_prefix(root).unwrap_or(&file).display().to_string();
+    let shown_path = file.strip_prefix(root).unwrap_or(&file).display().to_string();
     if file.exists() {
-        return Err(CliError::usage(format!("{shown} already exists: choose another name")));
+        return Err(CliError::usage(format!("{shown_path} already exists: choose another name")));
     }
     let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, script.text()));
-    written.with_context(|| format!("cannot write {shown}"))?;
+    written.with_context(|| format!("cannot write {shown_path}"))?;
     Ok(format!(
-        "{shown}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and every rule \
-         must hold\ncargo labs step {shown}    continue from there"
+        "{shown_path}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and every rule \
+         must hold\ncargo labs step {shown_path}    continue from there"
     ))
 }

@@ -26,8 +26,11 @@ pub(crate) fn read_script(path: &Path) -> Option<Vec<String>> {
 
 /// Builds the test program of lab 6.
 pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
-    let has_lab =
-        |program: &Binary| program.list().is_ok_and(|all| all.iter().any(|one| one.name.starts_with("lab6")));
+    let has_lab = |program: &Binary| {
+        program
+            .list()
+            .is_ok_and(|scenarios| scenarios.iter().any(|scenario| scenario.name.starts_with("lab6")))
+    };
     workspace.build(&["lab6".to_owned()])?.into_iter().find(has_lab).ok_or_else(|| {
         CliError::usage(
             "this starter does not include lab 6. Run `cargo labs upgrade` once it has been released",
@@ -41,28 +44,29 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
         .chain(steps.iter().map(String::as_str))
         .map(|line| format!("{line}\n"))
         .collect();
-    let failed = |why: std::io::Error| CliError::failed(format!("cannot use {}: {why}", script.display()));
-    std::fs::write(script, text).map_err(failed)?;
+    let file_error =
+        |error: std::io::Error| CliError::failed(format!("cannot use {}: {error}", script.display()));
+    std::fs::write(script, text).map_err(file_error)?;
     let trace = script.with_extension("jsonl");
-    let played = program.play(script, Some(&trace))?;
-    if played.verdict != RunVerdict::Pass {
-        println!("{}", played.report.unwrap_or_default().trim_end());
+    let run = program.play(script, Some(&trace))?;
+    if run.verdict != RunVerdict::Pass {
+        println!("{}", run.report.unwrap_or_default().trim_end());
         return Ok(false);
     }
-    let file = BufReader::new(std::fs::File::open(&trace).map_err(failed)?);
-    let (_, mut reader) = Reader::open(file).map_err(|why| CliError::failed(why.to_string()))?;
+    let file = BufReader::new(std::fs::File::open(&trace).map_err(file_error)?);
+    let (_, mut reader) = Reader::open(file).map_err(|error| CliError::failed(error.to_string()))?;
     let records: Vec<Record> =
         std::iter::from_fn(|| reader.next_record()?.ok()).map(|(_, record)| record).collect();
-    let own_line = |record: &Record| match &record.event {
+    let script_line = |record: &Record| match &record.event {
         Event::Printed { by: Node::Run, line } => Some(line.clone()),
         _ => None,
     };
-    let is_step = |record: &Record| own_line(record).is_some_and(|line| line.starts_with("> "));
-    let last = &records[records.iter().rposition(is_step).map_or(records.len(), |place| place + 1)..];
+    let is_step = |record: &Record| script_line(record).is_some_and(|line| line.starts_with("> "));
+    let last = &records[records.iter().rposition(is_step).map_or(records.len(), |index| index + 1)..];
     describe_step(&records, records.len() - last.len()).iter().for_each(|line| println!("  {line}"));
     println!();
     group_states(&records).iter().for_each(|(group, state)| println!("  {group}  {state}"));
-    last.iter().filter_map(own_line).for_each(|line| println!("  {line}"));
+    last.iter().filter_map(script_line).for_each(|line| println!("  {line}"));
     Ok(true)
 }
 
@@ -70,7 +74,8 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
 pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<ExitCode, CliError> {
     let directory = crate::targets::results_directory(&crate::targets::directory(&workspace.root));
     std::fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
-    let (script, mut program) = (directory.join("shards.script"), build(workspace)?);
+    let script = directory.join("shards.script");
+    let mut program = build(workspace)?;
     println!(
         "Try `put k7 a`, then `join g2 alone`. Type `help` to list the steps, or `undo`, `reload` or `quit`."
     );
@@ -94,7 +99,7 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
             },
             "reload" => match build(workspace) {
                 Ok(built) => program = built,
-                Err(why) => println!("{why}"),
+                Err(error) => println!("{error}"),
             },
             step => steps.push(step.to_owned()),
         }
@@ -103,11 +108,11 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
             Ok(false) => {
                 println!("\nType `undo` to take back this step, or fix your code and type `reload`.")
             }
-            Err(why) => {
+            Err(error) => {
                 // The message for an invalid step ends with the list of steps.
-                let why = why.to_string();
+                let error = error.to_string();
                 let start = if line.trim() == "help" { "The steps" } else { "invalid step" };
-                println!("{}", &why[why.find(start).unwrap_or(0)..]);
+                println!("{}", &error[error.find(start).unwrap_or(0)..]);
                 println!(
                     "  undo, reload, quit                    take back a step; rebuild your code; end the session"
                 );

@@ -88,7 +88,7 @@ pub enum Termination {
 
 /// Describes a test program crash that occurred while running `request`. `last` describes the last result.
 pub fn describe_crash(request: &Request, last: Option<String>, status: impl std::fmt::Display) -> String {
-    let when = match (&request.names[..], request.seeds, last) {
+    let position = match (&request.names[..], request.seeds, last) {
         ([name], Seeds::Only(seed), _) => format!("in {name} with seed {seed}"),
         (_, _, None) => "before its first result".to_owned(),
         (_, _, Some(last)) if request.jobs == 1 => format!("right after {last}"),
@@ -96,7 +96,7 @@ pub fn describe_crash(request: &Request, last: Option<String>, status: impl std:
     };
     let advice = if request.jobs == 1 { "" } else { ". Use --jobs 1 to find the scenario" };
     format!(
-        "the test program crashed ({status}) {when}. The code probably overflowed the stack, aborted or \
+        "the test program crashed ({status}) {position}. The code probably overflowed the stack, aborted or \
          called exit{advice}"
     )
 }
@@ -104,9 +104,9 @@ pub fn describe_crash(request: &Request, last: Option<String>, status: impl std:
 /// Splits a line of output into text printed by student code and the program's own message, since both can end up on
 /// the same line.
 fn split(line: &str) -> (&str, Option<Line>) {
-    let (theirs, ours) = line.split_at(line.rfind("{\"type\":\"").unwrap_or(line.len()));
-    match serde_json::from_str(ours) {
-        Ok(message) => (theirs, Some(message)),
+    let (printed, json) = line.split_at(line.rfind("{\"type\":\"").unwrap_or(line.len()));
+    match serde_json::from_str(json) {
+        Ok(message) => (printed, Some(message)),
         Err(_) => (line, None),
     }
 }
@@ -188,9 +188,9 @@ impl Binary {
     /// # Errors
     /// Returns an error if the file cannot be copied.
     pub fn copy_to(&self, path: &Path) -> Result<Binary, CliError> {
-        let part = path.with_extension("part");
+        let temporary = path.with_extension("part");
         // An older program at `path` may still be running, so it is replaced instead of overwritten.
-        let copied = std::fs::copy(&self.path, &part).and_then(|_| std::fs::rename(&part, path));
+        let copied = std::fs::copy(&self.path, &temporary).and_then(|_| std::fs::rename(&temporary, path));
         copied.with_context(|| format!("cannot copy the test program {}", self.path.display()))?;
         Ok(Binary { path: path.to_owned(), ..self.clone() })
     }
@@ -216,7 +216,7 @@ impl Binary {
     /// # Errors
     /// Returns an error if the program cannot be started, or does not respond like a scenario test program.
     pub fn list(&self) -> Result<Vec<Listed>, CliError> {
-        let output = self.command("list").output().map_err(|why| self.spawn_error(&why))?;
+        let output = self.command("list").output().map_err(|error| self.spawn_error(&error))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let listed: Result<Vec<Listed>, _> = text.lines().map(serde_json::from_str).collect();
         match listed {
@@ -229,14 +229,14 @@ impl Binary {
     ///
     /// # Errors
     /// Returns an error if the program cannot be started or crashes.
-    pub fn run(&self, request: &Request, result: impl FnMut(RunLine)) -> Result<(), CliError> {
-        match self.run_within(request, None, result)? {
+    pub fn run(&self, request: &Request, on_result: impl FnMut(RunLine)) -> Result<(), CliError> {
+        match self.run_within(request, None, on_result)? {
             Termination::Finished | Termination::Stopped => Ok(()),
-            Termination::Crashed(sentence) => Err(CliError::failed(sentence)),
+            Termination::Crashed(message) => Err(CliError::failed(message)),
         }
     }
 
-    /// Executes the requested runs, and forwards each result as it arrives. If `patience` is set, stops the program
+    /// Executes the requested runs, and forwards each result as it arrives. If `timeout` is set, stops the program
     /// when no result arrives within that time, and hides its other output.
     ///
     /// # Errors
@@ -244,62 +244,62 @@ impl Binary {
     pub fn run_within(
         &self,
         request: &Request,
-        patience: Option<Duration>,
-        mut result: impl FnMut(RunLine),
+        timeout: Option<Duration>,
+        mut on_result: impl FnMut(RunLine),
     ) -> Result<Termination, CliError> {
-        self.run_while(request, patience, |line| line.map(&mut result).is_some())
+        self.run_while(request, timeout, |line| line.map(&mut on_result).is_some())
     }
 
-    /// Executes the requested runs until `result` returns false. `result` receives each result as it arrives, and
-    /// `None` whenever `pause` elapses without a result.
+    /// Executes the requested runs until `on_result` returns false. `on_result` receives each result as it arrives, and
+    /// `None` whenever `poll_interval` elapses without a result.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
     pub fn run_while(
         &self,
         request: &Request,
-        pause: Option<Duration>,
-        mut result: impl FnMut(Option<RunLine>) -> bool,
+        poll_interval: Option<Duration>,
+        mut on_result: impl FnMut(Option<RunLine>) -> bool,
     ) -> Result<Termination, CliError> {
         let mut command = self.run_command(request);
-        if pause.is_some() {
+        if poll_interval.is_some() {
             command.stderr(Stdio::null());
         }
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|why| self.spawn_error(&why))?;
-        let (mut ended, mut last) = (false, None);
+        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
+        let mut has_ended = false;
+        let mut last = None;
         let lines = read_lines(child.stdout.take());
         loop {
-            let line = match pause {
+            let line = match poll_interval {
                 None => lines.recv().map_err(|_| RecvTimeoutError::Disconnected),
-                Some(pause) => lines.recv_timeout(pause),
+                Some(poll_interval) => lines.recv_timeout(poll_interval),
             };
             let line = match line {
                 Ok(line) => line,
                 Err(RecvTimeoutError::Disconnected) => break,
-                Err(RecvTimeoutError::Timeout) if result(None) => continue,
+                Err(RecvTimeoutError::Timeout) if on_result(None) => continue,
                 Err(RecvTimeoutError::Timeout) => return Ok(stop(child)),
             };
-            let (theirs, message) = split(&line);
-            if !theirs.is_empty() && pause.is_none() {
-                eprintln!("{theirs}");
+            let (printed, message) = split(&line);
+            if !printed.is_empty() && poll_interval.is_none() {
+                eprintln!("{printed}");
             }
             match message {
                 Some(Line::Run(line)) => {
                     last = Some(format!("{} with seed {}", line.scenario, line.seed));
-                    if !result(Some(line)) {
+                    if !on_result(Some(line)) {
                         return Ok(stop(child));
                     }
                 }
-                Some(Line::End { .. }) => ended = true,
+                Some(Line::End { .. }) => has_ended = true,
                 _ => {}
             }
         }
-        let status = child.wait().map_err(|why| self.spawn_error(&why))?;
-        Ok(if ended {
-            Termination::Finished
-        } else {
-            Termination::Crashed(describe_crash(request, last, status))
-        })
+        let status = child.wait().map_err(|error| self.spawn_error(&error))?;
+        if has_ended {
+            return Ok(Termination::Finished);
+        }
+        Ok(Termination::Crashed(describe_crash(request, last, status)))
     }
 
     fn run_command(&self, request: &Request) -> Command {
@@ -323,15 +323,32 @@ impl Binary {
         command
     }
 
+    /// Runs a command and returns the last response that `extract` finds in its output. `task` describes the command
+    /// in the error that is returned if there is none.
+    pub(crate) fn query<T>(
+        &self,
+        command: Command,
+        task: &str,
+        mut extract: impl FnMut(&Line) -> Option<T>,
+    ) -> Result<T, CliError> {
+        let mut response = None;
+        let status = self.messages(command, |line| match (extract(&line), line) {
+            (Some(value), _) => response = Some(Ok(value)),
+            (None, Line::Refused { sentence }) => response = Some(Err(CliError::usage(sentence))),
+            (None, _) => {}
+        })?;
+        response.unwrap_or_else(|| Err(self.no_answer_error(task, status)))
+    }
+
     /// Runs one of this program's commands, and forwards each message that it prints.
     pub(crate) fn messages(
         &self,
         mut command: Command,
-        mut message: impl FnMut(Line),
+        mut on_message: impl FnMut(Line),
     ) -> Result<ExitStatus, CliError> {
         self.lines(&mut command, |line| {
             if let Some(line) = split(line).1 {
-                message(line);
+                on_message(line);
             }
         })
     }
@@ -340,15 +357,15 @@ impl Binary {
     pub(crate) fn lines(
         &self,
         command: &mut Command,
-        mut line: impl FnMut(&str),
+        mut on_line: impl FnMut(&str),
     ) -> Result<ExitStatus, CliError> {
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|why| self.spawn_error(&why))?;
-        read_lines(child.stdout.take()).iter().for_each(|text| line(&text));
-        child.wait().map_err(|why| self.spawn_error(&why))
+        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
+        read_lines(child.stdout.take()).iter().for_each(|text| on_line(&text));
+        child.wait().map_err(|error| self.spawn_error(&error))
     }
 
-    /// Returns a process builder for the subcommand `what`, to which arguments can be added.
-    pub fn command(&self, what: &str) -> Command {
+    /// Returns a process builder for the subcommand `subcommand`, to which arguments can be added.
+    pub fn command(&self, subcommand: &str) -> Command {
         let mut words = self.launcher.iter().map(OsString::as_os_str).chain([self.path.as_os_str()]);
         let mut command = Command::new(words.next().unwrap_or_default());
         command.args(words);
@@ -357,16 +374,16 @@ impl Binary {
         }
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
         command.envs(self.variables.iter().map(|(variable, value)| (variable, value)));
-        command.args(["--raftlab", what]);
-        if let Some(socket) = self.cores.as_ref().filter(|_| what == "run") {
+        command.args(["--raftlab", subcommand]);
+        if let Some(socket) = self.cores.as_ref().filter(|_| subcommand == "run") {
             command.arg("--cores").arg(socket);
         }
         command.stdin(Stdio::null()).stderr(Stdio::inherit());
         command
     }
 
-    pub(crate) fn spawn_error(&self, why: &std::io::Error) -> CliError {
-        CliError::failed(format!("cannot start the test program {}: {why}", self.path.display()))
+    pub(crate) fn spawn_error(&self, error: &std::io::Error) -> CliError {
+        CliError::failed(format!("cannot start the test program {}: {error}", self.path.display()))
     }
 
     /// Creates the error for a program that exited without responding.

@@ -10,7 +10,7 @@ const MAIN: &str = "tests/labs/main.rs";
 /// Returns the newest test program of each package, ordered from newest to oldest.
 pub(crate) fn newest(workspace: &Workspace, target: &Path) -> Vec<Binary> {
     let entries = std::fs::read_dir(target.join("debug").join("deps")).into_iter().flatten().flatten();
-    let mut found: Vec<(SystemTime, PathBuf, PathBuf)> = entries
+    let mut programs: Vec<(SystemTime, PathBuf, PathBuf)> = entries
         .filter_map(|entry| {
             // Cargo writes the list of a program's sources to a file next to it.
             let sources = entry.path();
@@ -20,13 +20,13 @@ pub(crate) fn newest(workspace: &Workspace, target: &Path) -> Vec<Binary> {
             }
             let package = package(&std::fs::read_to_string(&sources).ok()?)?;
             let program = sources.with_extension(std::env::consts::EXE_EXTENSION);
-            let written = program.metadata().ok()?.modified().ok()?;
-            Some((written, program, workspace.root.join(package)))
+            let modified = program.metadata().ok()?.modified().ok()?;
+            Some((modified, program, workspace.root.join(package)))
         })
         .collect();
-    found.sort();
+    programs.sort();
     let mut newest: Vec<Binary> = Vec::new();
-    for (_, program, package) in found.into_iter().rev() {
+    for (_, program, package) in programs.into_iter().rev() {
         if newest.iter().all(|other| other.directory() != package) {
             newest.push(Binary::at(program, package));
         }
@@ -36,7 +36,7 @@ pub(crate) fn newest(workspace: &Workspace, target: &Path) -> Vec<Binary> {
 
 /// Infers a program's package from its list of source files. Returns the package's path relative to the workspace root.
 fn package(sources: &str) -> Option<String> {
-    let slashes = sources.replace('\\', "/");
-    let main = slashes.split_whitespace().find(|word| word.ends_with(MAIN) && !word.ends_with(':'))?;
+    let normalized = sources.replace('\\', "/");
+    let main = normalized.split_whitespace().find(|word| word.ends_with(MAIN) && !word.ends_with(':'))?;
     Some(main.strip_suffix(MAIN)?.trim_end_matches('/').to_owned())
 }

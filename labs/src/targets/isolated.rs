@@ -25,12 +25,12 @@ impl Drop for Cores {
 }
 
 impl Binary {
-    /// Returns the program with isolated cores if `apart` is set, and unchanged otherwise.
+    /// Returns the program with isolated cores if `is_isolated` is set, and unchanged otherwise.
     ///
     /// # Errors
     /// See [`Binary::isolated`].
-    pub fn isolated_if(&self, apart: bool) -> Result<(Binary, Option<Cores>), CliError> {
-        if !apart {
+    pub fn isolated_if(&self, is_isolated: bool) -> Result<(Binary, Option<Cores>), CliError> {
+        if !is_isolated {
             return Ok((self.clone(), None));
         }
         self.isolated().map(|(binary, cores)| (binary, Some(cores)))
@@ -47,17 +47,17 @@ impl Binary {
         let socket = folder.path().join("cores");
         let mut command = self.command("cores");
         let program = command.arg(&socket).stderr(Stdio::piped()).spawn();
-        let program = program.map_err(|why| self.spawn_error(&why))?;
+        let program = program.map_err(|error| self.spawn_error(&error))?;
         let mut cores = Cores { program, _folder: folder };
         while !socket.exists() {
             if let Ok(Some(_)) = cores.program.try_wait() {
-                let mut said = String::new();
+                let mut message = String::new();
                 if let Some(mut stderr) = cores.program.stderr.take() {
                     // If the read fails, the message simply omits the reason.
-                    let _ = stderr.read_to_string(&mut said);
+                    let _ = stderr.read_to_string(&mut message);
                 }
-                let said = said.trim().trim_start_matches("error: ");
-                return Err(CliError::usage(format!("--apart is not supported here: {said}")));
+                let message = message.trim().trim_start_matches("error: ");
+                return Err(CliError::usage(format!("--apart is not supported here: {message}")));
             }
             std::thread::sleep(Duration::from_millis(2));
         }

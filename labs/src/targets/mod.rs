@@ -68,13 +68,13 @@ impl Workspace {
         if let (true, Some(root)) = (output.status.success(), manifest.parent()) {
             return Ok(Workspace { root: root.to_owned(), target_directory: None });
         }
-        let said = String::from_utf8_lossy(&output.stderr);
-        if said.contains("could not find `Cargo.toml`") {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        if stderr.contains("could not find `Cargo.toml`") {
             return Err(CliError::usage(
                 "no Cargo.toml in this directory or any parent directory: change to the course directory first",
             ));
         }
-        eprint!("{said}");
+        eprint!("{stderr}");
         Err(unreadable_error())
     }
 
@@ -136,10 +136,8 @@ impl Workspace {
     /// minutes.
     pub(crate) fn build_optimized(&self, tests: &[String]) -> Result<Vec<Binary>, CliError> {
         let settings = OPTIMIZED_PROFILE.iter().map(|setting| format!("--config=profile.soak.{setting}"));
-        self.build_with(
-            tests,
-            &std::iter::once("--profile=soak".to_owned()).chain(settings).collect::<Vec<_>>(),
-        )
+        let arguments: Vec<_> = std::iter::once("--profile=soak".to_owned()).chain(settings).collect();
+        self.build_with(tests, &arguments)
     }
 
     fn build_with(&self, tests: &[String], arguments: &[String]) -> Result<Vec<Binary>, CliError> {
@@ -190,15 +188,14 @@ pub fn directory(root: &Path) -> PathBuf {
 
 /// Returns the directory for the latest test results, given the build directory.
 pub(crate) fn results_directory(target: &Path) -> PathBuf {
-    let named = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
-    named.map_or_else(|| target.join("raftlab"), PathBuf::from)
+    let configured = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
+    configured.map_or_else(|| target.join("raftlab"), PathBuf::from)
 }
 
 /// Creates the error for a failure to start cargo.
-pub fn cargo_spawn_error(why: std::io::Error) -> CliError {
+pub fn cargo_spawn_error(error: std::io::Error) -> CliError {
     CliError::failed(format!(
-        "cannot start cargo: {why}. Make sure that Rust is installed and cargo is in \
-        the PATH"
+        "cannot start cargo: {error}. Make sure that Rust is installed and cargo is in the PATH"
     ))
 }
 
@@ -209,7 +206,7 @@ fn unreadable_error() -> CliError {
 /// Returns the test programs listed in cargo's JSON messages, ordered by package.
 pub fn binaries(messages: &str) -> Vec<Binary> {
     let mut binaries: Vec<Binary> = messages.lines().filter_map(binary).collect();
-    binaries.sort_by(|one, two| one.directory().cmp(two.directory()));
+    binaries.sort_by(|left, right| left.directory().cmp(right.directory()));
     binaries
 }
 

@@ -59,7 +59,8 @@ impl KitRecord {
         if format.is_some_and(|format| format > FORMAT_VERSION) {
             bail!("has a newer format than this version of `cargo labs` supports");
         }
-        toml_edit::de::from_str(text).map_err(|why| anyhow!("cannot be read: {}", why.to_string().trim_end()))
+        toml_edit::de::from_str(text)
+            .map_err(|error| anyhow!("cannot be read: {}", error.to_string().trim_end()))
     }
 
     /// Serializes the record.

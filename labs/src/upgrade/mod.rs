@@ -31,16 +31,16 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     })?;
     let (_clone, directory) = fetch_starter(&arguments.starter)?;
     let new = files::read_workspace(&directory)?;
-    let new =
-        Starter::from_files(new).map_err(|why| CliError::usage(format!("{} {why:#}", arguments.starter)))?;
-    let here = read_tree(&root, &record, &new.files).map_err(|why| {
+    let new = Starter::from_files(new)
+        .map_err(|error| CliError::usage(format!("{} {error:#}", arguments.starter)))?;
+    let current = read_tree(&root, &record, &new.files).map_err(|error| {
         CliError::usage(format!(
-            "this tree {why:#}. The new starter may have a newer upgrade command. To use it, run this from the \
+            "this tree {error:#}. The new starter may have a newer upgrade command. To use it, run this from the \
              current directory: cargo run --manifest-path {}/Cargo.toml --package labs -- upgrade {0}",
             arguments.starter
         ))
     })?;
-    let plan = plan::plan(&here, &new, &arguments.take).map_err(CliError::usage)?;
+    let plan = plan::plan(&current, &new, &arguments.take).map_err(CliError::usage)?;
     if plan.changes.is_empty() {
         print!("{}", text::unchanged(&plan));
         return Ok(ExitCode::SUCCESS);
@@ -54,8 +54,8 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
              commit -m start` here first"
         })
     })?;
-    reject_uncommitted(&git, &here.files, &plan)?;
-    commit(&root, &git, &here.files, &plan)?;
+    reject_uncommitted(&git, &current.files, &plan)?;
+    commit(&root, &git, &current.files, &plan)?;
     let after = git.run(&["rev-parse", "--short", "HEAD"])?;
     print!("{}", text::upgraded(&plan, &new.list, &before, &after));
     Ok(ExitCode::SUCCESS)
@@ -90,7 +90,7 @@ fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> 
 /// record.
 fn read_tree(root: &Path, record: &str, new: &Files) -> anyhow::Result<Starter> {
     let old = KitRecord::parse(record)
-        .map_err(|why| anyhow!("cannot be upgraded: its {} {why}", kit_record::PATH))?;
+        .map_err(|error| anyhow!("cannot be upgraded: its {} {error}", kit_record::PATH))?;
     let crates = files::paths_below(&root.join(kit_record::VENDOR)).unwrap_or_default();
     let crates = crates.into_iter().map(|path| format!("{}{path}", kit_record::VENDOR));
     let paths: BTreeSet<String> = old.files.keys().chain(new.keys()).cloned().chain(crates).collect();
@@ -98,14 +98,12 @@ fn read_tree(root: &Path, record: &str, new: &Files) -> anyhow::Result<Starter> 
 }
 
 /// Rejects an upgrade that would replace uncommitted changes.
-fn reject_uncommitted(git: &Git, here: &Files, plan: &Plan) -> Result<(), CliError> {
-    let paths = |arguments: &[&str]| -> Result<BTreeSet<String>, CliError> {
-        Ok(git.paths(arguments)?.into_iter().collect())
-    };
+fn reject_uncommitted(git: &Git, current: &Files, plan: &Plan) -> Result<(), CliError> {
+    let paths = |arguments: &[&str]| git.paths(arguments).map(BTreeSet::from_iter);
     let tracked = paths(&["ls-files", "-z"])?;
     let changed = paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
     let is_uncommitted =
-        |path: &&String| here.contains_key(*path) && (!tracked.contains(*path) || changed.contains(*path));
+        |path: &&String| current.contains_key(*path) && (!tracked.contains(*path) || changed.contains(*path));
     let uncommitted: Vec<&str> = plan.changes.keys().filter(is_uncommitted).map(String::as_str).collect();
     if uncommitted.is_empty() {
         return Ok(());
@@ -118,7 +116,7 @@ fn reject_uncommitted(git: &Git, here: &Files, plan: &Plan) -> Result<(), CliErr
 }
 
 /// Writes and commits the planned changes. Other modified or staged files are not affected.
-fn commit(root: &Path, git: &Git, here: &Files, plan: &Plan) -> Result<(), CliError> {
+fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), CliError> {
     let paths: Vec<&str> = plan.changes.keys().map(String::as_str).collect();
     let has_identity = git.run(&["var", "GIT_COMMITTER_IDENT"]).is_ok();
     let git = if has_identity { git.clone() } else { git.clone().as_kit() };
@@ -130,12 +128,13 @@ fn commit(root: &Path, git: &Git, here: &Files, plan: &Plan) -> Result<(), CliEr
             let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", "Upgrade the labs' kit", "--only"];
             git.run_with_paths(&[&commit[..], &paths_from_input[..]].concat(), &paths)
         });
-    let Err(why) = committed else { return Ok(()) };
-    let undone = write(root, plan.changes.keys().map(|path| (path, here.get(path)))).and_then(|()| stage());
-    Err(CliError::failed(match undone {
-        Ok(_) => format!("nothing was changed: {why:#}"),
-        Err(worse) => {
-            format!("{why:#}. The changes could not be undone ({worse:#}): run `git restore .`")
+    let Err(error) = committed else { return Ok(()) };
+    let rollback =
+        write(root, plan.changes.keys().map(|path| (path, current.get(path)))).and_then(|()| stage());
+    Err(CliError::failed(match rollback {
+        Ok(_) => format!("nothing was changed: {error:#}"),
+        Err(undo_error) => {
+            format!("{error:#}. The changes could not be undone ({undo_error:#}): run `git restore .`")
         }
     }))
 }
@@ -150,10 +149,10 @@ fn write<'a>(
             Some(text) => files::write(&Files::from([(path.clone(), text.clone())]), root)?,
             None => {
                 let path = root.join(path);
-                if let Err(why) = std::fs::remove_file(&path)
-                    && why.kind() != std::io::ErrorKind::NotFound
+                if let Err(error) = std::fs::remove_file(&path)
+                    && error.kind() != std::io::ErrorKind::NotFound
                 {
-                    bail!("cannot delete {}: {why}", path.display());
+                    bail!("cannot delete {}: {error}", path.display());
                 }
                 // Also removes folders that are now empty. The loop ends at the first non-empty folder, which cannot be
                 // removed.

@@ -9,7 +9,7 @@ use super::kit_record::{self, KitRecord};
 use crate::files::Files;
 use crate::signatures;
 use crate::student_files::{self, StudentFiles};
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A kit file that cargo modifies and can always regenerate.
@@ -37,14 +37,14 @@ impl Starter {
             anyhow::Ok(String::from_utf8_lossy(bytes).into_owned())
         };
         let record = KitRecord::parse(&text(kit_record::PATH)?)
-            .map_err(|why| anyhow!("cannot be used: its {} {why}", kit_record::PATH))?;
+            .map_err(|error| anyhow!("cannot be used: its {} {error}", kit_record::PATH))?;
         let list = StudentFiles::parse(&text(student_files::PATH)?).context("cannot be used")?;
         Ok(Starter { files, record, list })
     }
 
-    /// Returns the files of the `wanted` parts.
-    fn files_of(&self, wanted: impl Fn(&String) -> bool) -> BTreeSet<&str> {
-        let parts = self.list.parts.iter().filter(|part| wanted(&part.lab));
+    /// Returns the files of the `is_selected` parts.
+    fn files_of(&self, is_selected: impl Fn(&String) -> bool) -> BTreeSet<&str> {
+        let parts = self.list.parts.iter().filter(|part| is_selected(&part.lab));
         parts.flat_map(|part| &part.files).map(String::as_str).collect()
     }
 }
@@ -80,36 +80,38 @@ enum Decision {
     Overwrite,
 }
 
-/// Plans the upgrade of the tree `here` to the starter `new`. For the parts in `take`, the released solution replaces
+/// Plans the upgrade of the tree `local` to the starter `new`. For the parts in `requested`, the released solution replaces
 /// the student's files.
 ///
 /// # Errors
 /// Returns an error if the solution of a requested part is not released.
-pub fn plan(here: &Starter, new: &Starter, take: &[String]) -> anyhow::Result<Plan> {
-    check_released(new, take)?;
-    let taken = new.files_of(|lab| take.contains(lab));
+pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Result<Plan> {
+    check_released(new, requested)?;
+    let requested_files = new.files_of(|lab| requested.contains(lab));
     let new_solutions: Vec<&String> =
-        new.record.solved.iter().filter(|lab| !here.record.solved.contains(lab)).collect();
+        new.record.solved.iter().filter(|lab| !local.record.solved.contains(lab)).collect();
     // Solutions are installed only on request, even in files that were never edited.
     let with_solution = new.files_of(|lab| new_solutions.contains(&lab));
-    let students: BTreeSet<&str> = new.list.files().into_iter().chain(here.list.files()).collect();
+    let student_files: BTreeSet<&str> = new.list.files().into_iter().chain(local.list.files()).collect();
     // Computed from the current files, because the starter may have been edited after it was created.
     let record = KitRecord::from_files(&new.files, new.record.solved.clone());
     let mut plan = Plan::default();
     let paths: BTreeSet<&String> =
-        here.files.keys().chain(new.files.keys()).chain(here.record.files.keys()).collect();
+        local.files.keys().chain(new.files.keys()).chain(local.record.files.keys()).collect();
     for path in paths.into_iter().filter(|path| *path != kit_record::PATH) {
-        let (current, wanted) = (here.files.get(path), new.files.get(path));
-        let (old_hash, new_hash) = (here.record.files.get(path), record.files.get(path));
+        let current = local.files.get(path);
+        let incoming = new.files.get(path);
+        let old_hash = local.record.files.get(path);
+        let new_hash = record.files.get(path);
         let is_edited = current.map(|bytes| kit_record::hash(bytes)).as_ref() != old_hash;
-        let decision = if current == wanted {
+        let decision = if current == incoming {
             Decision::Keep
-        } else if taken.contains(path.as_str()) {
+        } else if requested_files.contains(path.as_str()) {
             plan.taken.push(path.clone());
             Decision::Write
-        } else if students.contains(path.as_str()) {
-            let is_free = current.is_none() || !(is_edited || with_solution.contains(path.as_str()));
-            if is_free && wanted.is_some() { Decision::Write } else { Decision::Keep }
+        } else if student_files.contains(path.as_str()) {
+            let is_replaceable = current.is_none() || !(is_edited || with_solution.contains(path.as_str()));
+            if is_replaceable && incoming.is_some() { Decision::Write } else { Decision::Keep }
         } else {
             decide_for_kit(path, old_hash, new_hash, is_edited && current.is_some())
         };
@@ -122,15 +124,15 @@ pub fn plan(here: &Starter, new: &Starter, take: &[String]) -> anyhow::Result<Pl
             Decision::Write => {}
             Decision::Overwrite => plan.replaced.push(path.clone()),
         }
-        plan.changes.insert(path.clone(), wanted.cloned());
+        plan.changes.insert(path.clone(), incoming.cloned());
     }
-    if here.record != record {
+    if local.record != record {
         plan.changes.insert(kit_record::PATH.to_owned(), Some(record.to_text().into_bytes()));
     }
-    let is_new = |lab: &String| here.list.parts.iter().all(|part| part.lab != *lab);
+    let is_new = |lab: &String| local.list.parts.iter().all(|part| part.lab != *lab);
     plan.parts = new.list.parts.iter().map(|part| part.lab.clone()).filter(is_new).collect();
-    plan.solutions = new_solutions.into_iter().filter(|lab| !take.contains(lab)).cloned().collect();
-    plan.missing_items = find_missing_items(here, new, &plan);
+    plan.solutions = new_solutions.into_iter().filter(|lab| !requested.contains(lab)).cloned().collect();
+    plan.missing_items = find_missing_items(local, new, &plan);
     Ok(plan)
 }
 
@@ -141,13 +143,8 @@ fn decide_for_kit(path: &str, old: Option<&String>, new: Option<&String>, is_edi
         _ if path.starts_with(kit_record::VENDOR) => Decision::Write,
         // The file has never been part of a kit, so it is the student's own.
         (None, None) => Decision::Keep,
-        _ if path == LOCK => {
-            if old == new {
-                Decision::Keep
-            } else {
-                Decision::Write
-            }
-        }
+        _ if path == LOCK && old == new => Decision::Keep,
+        _ if path == LOCK => Decision::Write,
         _ if old == new => Decision::KeepEdited,
         _ if is_edited => Decision::Overwrite,
         _ => Decision::Write,
@@ -155,12 +152,10 @@ fn decide_for_kit(path: &str, old: Option<&String>, new: Option<&String>, is_edi
 }
 
 /// Rejects requests for solutions that the new starter does not contain.
-fn check_released(new: &Starter, take: &[String]) -> anyhow::Result<()> {
-    for lab in take {
+fn check_released(new: &Starter, requested: &[String]) -> anyhow::Result<()> {
+    for lab in requested {
         new.list.position(lab)?;
-        if new.record.solved.is_empty() {
-            bail!("the new starter contains no solutions");
-        }
+        ensure!(!new.record.solved.is_empty(), "the new starter contains no solutions");
         ensure!(
             new.record.solved.contains(lab),
             "the new starter does not contain the solution to {lab}; available solutions: {}",
@@ -171,14 +166,14 @@ fn check_released(new: &Starter, take: &[String]) -> anyhow::Result<()> {
 }
 
 /// Finds items that the new kit needs but the student's files lack.
-fn find_missing_items(here: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<String, Vec<String>> {
-    let offered = |files: &Files, path: &str| {
+fn find_missing_items(local: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<String, Vec<String>> {
+    let interface = |files: &Files, path: &str| {
         files.get(path).and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
     };
-    let stay = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
-    let needs = stay.filter_map(|path| {
-        let missing = signatures::missing(&offered(&new.files, path)?, &offered(&here.files, path)?);
+    let unchanged = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
+    let entries = unchanged.filter_map(|path| {
+        let missing = signatures::missing(&interface(&new.files, path)?, &interface(&local.files, path)?);
         (!missing.is_empty()).then(|| (path.to_owned(), missing))
     });
-    needs.collect()
+    entries.collect()
 }

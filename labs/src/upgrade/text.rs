@@ -11,15 +11,15 @@ const MAX_LISTED: usize = 4;
 /// files.
 pub(super) fn upgraded(plan: &Plan, new: &StudentFiles, before: &str, after: &str) -> String {
     let files = if plan.changes.len() == 1 { "file" } else { "files" };
-    let yours = if plan.taken.is_empty() { "Your own files are unchanged." } else { "" };
+    let note = if plan.taken.is_empty() { "Your own files are unchanged." } else { "" };
     let mut blocks = vec![paragraph(&format!(
-        "Upgraded the kit in commit {after}: {} {files} changed. {yours}",
+        "Upgraded the kit in commit {after}: {} {files} changed. {note}",
         plan.changes.len()
     ))];
     for part in new.parts.iter().filter(|part| plan.parts.contains(&part.lab)) {
         blocks.push(paragraph(&format!("New part {}: {}.", part.lab, part.files.join(", "))));
     }
-    for (paths, sentence) in [
+    for (paths, message) in [
         (&plan.taken, "These files now contain the released solution. To restore your own version:"),
         (
             &plan.replaced,
@@ -30,7 +30,7 @@ pub(super) fn upgraded(plan: &Plan, new: &StudentFiles, before: &str, after: &st
             let restore = paths
                 .iter()
                 .map(|path| format!("  git restore --source {before} -- {}\n", scenario::shell_word(path)));
-            blocks.push(paragraph(sentence) + &restore.collect::<String>());
+            blocks.push(paragraph(message) + &restore.collect::<String>());
         }
     }
     blocks.extend(notes(plan));
@@ -49,15 +49,15 @@ fn notes(plan: &Plan) -> Vec<String> {
     let mut blocks = Vec::new();
     if !plan.edited.is_empty() {
         let paths = plan.edited.iter().map(|path| format!("  {path}\n")).collect::<String>();
-        let sentence = "You have edited these kit files. Your versions were kept, but your work will be graded with \
+        let message = "You have edited these kit files. Your versions were kept, but your work will be graded with \
             the original files:";
-        blocks.push(paragraph(sentence) + &paths);
+        blocks.push(paragraph(message) + &paths);
     }
-    for (path, sentences) in &plan.missing_items {
+    for (path, messages) in &plan.missing_items {
         let options = Options::new(80).initial_indent("  - ").subsequent_indent("    ");
-        let sentences = sentences.iter().map(|sentence| format!("{}\n", fill(sentence, &options)));
+        let messages = messages.iter().map(|message| format!("{}\n", fill(message, &options)));
         let intro = paragraph(&format!("The new kit requires changes to your {path}:"));
-        blocks.push(intro + &sentences.collect::<String>());
+        blocks.push(intro + &messages.collect::<String>());
     }
     if let Some(first) = plan.solutions.first() {
         blocks.push(paragraph(&format!(

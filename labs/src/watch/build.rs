@@ -37,8 +37,8 @@ pub fn errors(messages: &str) -> String {
     for line in messages.lines() {
         let message = serde_json::from_str::<Value>(line).unwrap_or_default()["message"].take();
         // An error without a location is just a summary of the others.
-        let has_place = message["spans"].as_array().is_some_and(|spans| !spans.is_empty());
-        if message["level"] == "error" && has_place {
+        let has_location = message["spans"].as_array().is_some_and(|spans| !spans.is_empty());
+        if message["level"] == "error" && has_location {
             let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
             let error = (one_line(&message), full);
             if !errors.contains(&error) {
@@ -64,7 +64,7 @@ pub fn errors(messages: &str) -> String {
 fn one_line(error: &Value) -> String {
     let spans = error["spans"].as_array();
     let primary = spans.into_iter().flatten().find(|span| span["is_primary"] == true);
-    let place = primary
+    let location = primary
         .map(|span| format!("{}:{}: ", span["file_name"].as_str().unwrap_or_default(), span["line_start"]));
-    format!("{}{}", place.unwrap_or_default(), error["message"].as_str().unwrap_or_default())
+    format!("{}{}", location.unwrap_or_default(), error["message"].as_str().unwrap_or_default())
 }

@@ -26,7 +26,7 @@ use std::process::ExitCode;
 struct Watch {
     workspace: Workspace,
     /// The names or prefixes of the watched tests.
-    wanted: Vec<String>,
+    filters: Vec<String>,
     sources: Sources,
     /// The previous results.
     results: TestResults,
@@ -38,21 +38,21 @@ struct Watch {
 pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let course = Course::load(&workspace)?;
-    let wanted = match &arguments.tests[..] {
+    let filters = match &arguments.tests[..] {
         [] => {
             let part = course.current().or(course.parts.last());
             let part =
                 part.ok_or_else(|| CliError::usage("this course has no parts; specify a test to watch"))?;
             vec![part.lab.clone()]
         }
-        named => named.to_vec(),
+        tests => tests.to_vec(),
     };
-    run::check_labs(&workspace, &wanted)?;
-    println!("Watching {}. The tests run again on every save. Press Ctrl-C to stop.", wanted.join(" and "));
+    run::check_labs(&workspace, &filters)?;
+    println!("Watching {}. The tests run again on every save. Press Ctrl-C to stop.", filters.join(" and "));
     println!("The first build may take a minute or two.");
     let sources = Sources::scan(&workspace.root);
     let results = previous_results(&course);
-    let mut watch = Watch { workspace, wanted, sources, results, reported: None };
+    let mut watch = Watch { workspace, filters, sources, results, reported: None };
     loop {
         if watch.build_and_run()? {
             while !watch.sources.have_changed() {
@@ -78,7 +78,7 @@ fn previous_results(course: &Course) -> TestResults {
 impl Watch {
     /// Builds and runs the tests once. Returns false if a save interrupted them.
     fn build_and_run(&mut self) -> Result<bool, CliError> {
-        let programs = match build::build(&self.workspace, &self.wanted)? {
+        let programs = match build::build(&self.workspace, &self.filters)? {
             Build::Succeeded(programs) => programs,
             Build::Failed(errors) => {
                 println!("\n{errors}\n\nThe code does not compile, so no tests were run.");
@@ -89,72 +89,77 @@ impl Watch {
             return Ok(false);
         }
         let suites = run::list_suites(programs)?;
-        let chosen = run::select(&suites, &self.wanted)?;
+        let selected = run::select(&suites, &self.filters)?;
         let mut rows = Vec::new();
-        for one in &chosen {
-            match self.run(one)? {
-                Some(of_suite) => rows.extend(of_suite),
+        for selection in &selected {
+            match self.run(selection)? {
+                Some(suite_rows) => rows.extend(suite_rows),
                 None => return Ok(false),
             }
         }
-        run::save_results(&chosen, &rows);
+        run::save_results(&selected, &rows);
         self.print_results(&rows);
         Ok(true)
     }
 
     /// Runs the tests of one program. Returns `None` if a save interrupted them.
-    fn run(&mut self, chosen: &Selection<'_>) -> Result<Option<Vec<Row>>, CliError> {
+    fn run(&mut self, selection: &Selection<'_>) -> Result<Option<Vec<Row>>, CliError> {
         let request = Request {
-            names: chosen.scenarios.iter().map(|one| one.name.clone()).collect(),
+            names: selection.scenarios.iter().map(|scenario| scenario.name.clone()).collect(),
             seeds: Seeds::UntilFailure(SEEDS),
             jobs: run::default_jobs(),
             traces: Traces::Failing { hashes: false },
         };
-        let mut rows: Vec<Row> =
-            chosen.scenarios.iter().map(|one| Row { scenario: one.clone(), runs: Vec::new() }).collect();
-        let ended = chosen.suite.binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
-            if let Some(line) = line
-                && let Some(row) = rows.iter_mut().find(|row| row.scenario.name == line.scenario)
-            {
-                row.runs.push(line);
-            }
-            !self.sources.have_changed()
-        })?;
-        if let Termination::Crashed(sentence) = &ended {
-            println!("\n{}", paragraph(sentence, "", ""));
+        let mut rows: Vec<Row> = selection
+            .scenarios
+            .iter()
+            .map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() })
+            .collect();
+        let termination =
+            selection.suite.binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
+                if let Some(line) = line
+                    && let Some(row) = rows.iter_mut().find(|row| row.scenario.name == line.scenario)
+                {
+                    row.runs.push(line);
+                }
+                !self.sources.have_changed()
+            })?;
+        if let Termination::Crashed(message) = &termination {
+            println!("\n{}", paragraph(message, "", ""));
         }
-        Ok((ended != Termination::Stopped).then_some(rows))
+        Ok((termination != Termination::Stopped).then_some(rows))
     }
 
     /// Prints what changed, how many tests pass, and one failure.
     fn print_results(&mut self, rows: &[Row]) {
-        let ran = rows.iter().filter(|row| !row.runs.is_empty());
-        let now: TestResults = ran.map(|row| (row.scenario.name.clone(), result_of(row))).collect();
-        let changes = Changes::between(&self.results, &now);
-        let passed = now.values().filter(|result| **result == TestResult::Passed).count();
-        let is_first_run = !now.keys().any(|name| self.results.contains_key(name));
+        let with_runs = rows.iter().filter(|row| !row.runs.is_empty());
+        let results: TestResults = with_runs.map(|row| (row.scenario.name.clone(), result_of(row))).collect();
+        let changes = Changes::between(&self.results, &results);
+        let passed = results.values().filter(|result| **result == TestResult::Passed).count();
+        let is_first_run = !results.keys().any(|name| self.results.contains_key(name));
         let differences = if is_first_run { String::new() } else { changes.describe() };
-        println!("\n{differences}{}: {passed} of {} tests pass.", self.wanted.join(" and "), rows.len());
+        println!("\n{differences}{}: {passed} of {} tests pass.", self.filters.join(" and "), rows.len());
         let failures: Vec<&RunLine> = rows.iter().filter_map(|row| row.failures().next()).collect();
         // In order of interest: a test that has just broken, one that fails for a different reason or gets further, and
         // then any whose failure is not just a stub.
-        let by_interest = [&changes.failing, &changes.other_cause, &changes.further];
-        let changed = by_interest
+        let by_priority = [&changes.failing, &changes.other_cause, &changes.further];
+        let changed = by_priority
             .into_iter()
             .find_map(|names| failures.iter().find(|run| names.contains(&run.scenario)))
-            .or_else(|| failures.iter().find(|run| now[&run.scenario] != TestResult::NotWritten));
+            .or_else(|| failures.iter().find(|run| results[&run.scenario] != TestResult::NotWritten));
         match changed.or(failures.first()) {
             Some(failure) => self.print_failure(failure),
             None if passed == rows.len() => println!("\nFor your next task:\n  cargo labs progress"),
             None => {}
         }
-        self.results.extend(now);
+        self.results.extend(results);
     }
 
     /// Prints the report for a failing run, or a single line if the same report was printed last time.
     fn print_failure(&mut self, run: &RunLine) {
         let failure = (run.scenario.clone(), run.key.clone());
-        let (name, seed) = (&run.scenario, run.seed);
+        let name = &run.scenario;
+        let seed = run.seed;
         if self.reported.as_ref() == Some(&failure) {
             println!(
                 "\n{name} still fails for the same reason. To replay it:\n  cargo labs replay {name} {seed}"

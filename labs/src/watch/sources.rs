@@ -67,7 +67,8 @@ fn stamps(root: &Path) -> Stamps {
     let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
-            let (path, name) = (entry.path(), entry.file_name());
+            let path = entry.path();
+            let name = entry.file_name();
             let name = name.to_string_lossy();
             let is_source = |extension: &str| EXTENSIONS.contains(&extension);
             if name.starts_with('.') || IGNORED.contains(&&*name) {
@@ -76,7 +77,7 @@ fn stamps(root: &Path) -> Stamps {
             // Symbolic links to folders are not followed, because they may form a loop.
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(path);
-            } else if path.extension().and_then(|it| it.to_str()).is_some_and(is_source)
+            } else if path.extension().and_then(|extension| extension.to_str()).is_some_and(is_source)
                 && let Ok(file) = std::fs::metadata(&path)
             {
                 stamps.insert(path, (file.modified().ok(), file.len()));

@@ -13,8 +13,8 @@ fn labs(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
 
 #[test]
 fn invalid_numbers_are_rejected() {
-    let here = Path::new(".");
-    for (arguments, sentence) in [
+    let current_dir = Path::new(".");
+    for (arguments, expected) in [
         (&["run", "--seeds", "0"][..], "expected a whole number, 1 or greater, for example --seeds 10"),
         (&["run", "--seeds", "-3"], "--seeds"),
         (&["run", "--jobs", "0"], "expected a whole number, 1 or greater, for example --jobs 2"),
@@ -25,11 +25,9 @@ fn invalid_numbers_are_rejected() {
         (&["run", "--format", "xml"], "possible values: human, json"),
         (&["rum"], "a similar subcommand exists: 'run'"),
     ] {
-        let (code, said) = labs(arguments, here);
-        assert!(
-            code == Some(2) && said.starts_with("error: ") && said.contains(sentence),
-            "{arguments:?}: {said}"
-        );
+        let (code, stderr) = labs(arguments, current_dir);
+        assert!(code == Some(2), "{arguments:?}: {stderr}");
+        assert!(stderr.starts_with("error: ") && stderr.contains(expected), "{arguments:?}: {stderr}");
     }
 }
 
@@ -37,7 +35,7 @@ fn invalid_numbers_are_rejected() {
 fn unwritable_paths_are_rejected() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     std::fs::write(directory.path().join("file"), "").expect("a file");
-    for (arguments, sentence) in [
+    for (arguments, expected) in [
         (&["run", "--trace-dir", "file"][..], "error: cannot write traces to file: "),
         (
             &["replay", "x", "1", "--trace", "."],
@@ -45,11 +43,9 @@ fn unwritable_paths_are_rejected() {
         ),
         (&["replay", "x", "1", "--trace", "gone/x.jsonl"], "error: cannot write the trace to gone/x.jsonl: "),
     ] {
-        let (code, said) = labs(arguments, directory.path());
-        assert!(
-            code == Some(2) && said.starts_with(sentence) && said.lines().count() == 1,
-            "{arguments:?}: {said}"
-        );
+        let (code, stderr) = labs(arguments, directory.path());
+        assert!(code == Some(2), "{arguments:?}: {stderr}");
+        assert!(stderr.starts_with(expected) && stderr.lines().count() == 1, "{arguments:?}: {stderr}");
     }
 }
 
@@ -63,10 +59,10 @@ fn commands_outside_a_workspace_fail() {
         &["upgrade", "x"],
         &["check-starter"],
     ] {
-        let (code, said) = labs(arguments, directory.path());
-        let sentence = "error: no Cargo.toml in this directory or any parent directory: change to the course \
+        let (code, stderr) = labs(arguments, directory.path());
+        let expected = "error: no Cargo.toml in this directory or any parent directory: change to the course \
              directory first\n";
-        assert_eq!((code, said.as_str()), (Some(2), sentence), "{arguments:?}");
+        assert_eq!((code, stderr.as_str()), (Some(2), expected), "{arguments:?}");
     }
 }
 
@@ -83,15 +79,15 @@ fn examples_in_help_texts_use_existing_scenarios() {
         ("stress", "Usage: cargo labs stress [OPTIONS] <TEST>...", 1),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_labs")).args([command, "--help"]).output();
-        let said = String::from_utf8_lossy(&output.expect("the command starts").stdout).into_owned();
-        assert!(said.contains(usage), "{said}");
-        let after = said.split_once("Example").map_or("", |(_, after)| after);
-        let named: Vec<&str> = after.split_whitespace().filter(|word| word.starts_with("lab2a_")).collect();
-        assert_eq!(named.len(), examples, "{said}");
-        for name in named {
+        let help = String::from_utf8_lossy(&output.expect("the command starts").stdout).into_owned();
+        assert!(help.contains(usage), "{help}");
+        let after = help.split_once("Example").map_or("", |(_, after)| after);
+        let names: Vec<&str> = after.split_whitespace().filter(|word| word.starts_with("lab2a_")).collect();
+        assert_eq!(names.len(), examples, "{help}");
+        for name in names {
             // The examples for these commands use full names.
             let end = if ["replay", "shrink"].contains(&command) { "\"" } else { "" };
-            assert!(source.contains(&format!("\"{name}{end}")), "{name} in {said}");
+            assert!(source.contains(&format!("\"{name}{end}")), "{name} in {help}");
         }
     }
 }
@@ -101,16 +97,21 @@ fn examples_in_help_texts_use_existing_scenarios() {
 fn help_is_grouped_and_fits_a_terminal() {
     let command = labs::help::command();
     let help = command.clone().render_help().to_string();
-    let place = |name: &str| help.find(&format!("\n  {name:<10}"));
-    for known in command.get_subcommands().filter(|known| !known.is_hide_set()) {
-        assert!(place(known.get_name()).is_some(), "{} is not in any group:\n{help}", known.get_name());
-        let help = known.clone().bin_name("cargo labs x").max_term_width(80).render_long_help().to_string();
+    let position = |name: &str| help.find(&format!("\n  {name:<10}"));
+    for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+        assert!(
+            position(subcommand.get_name()).is_some(),
+            "{} is not in any group:\n{help}",
+            subcommand.get_name()
+        );
+        let help =
+            subcommand.clone().bin_name("cargo labs x").max_term_width(80).render_long_help().to_string();
         let long: Vec<&str> = help.lines().filter(|line| line.chars().count() > 80).collect();
-        assert!(long.is_empty(), "{}: {long:?}", known.get_name());
+        assert!(long.is_empty(), "{}: {long:?}", subcommand.get_name());
     }
     assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
     let instructors = help.find("For instructors:");
-    assert!(place("hint") < instructors && instructors < place("starter"), "{help}");
+    assert!(position("hint") < instructors && instructors < position("starter"), "{help}");
 }
 
 /// Starters do not contain the package that creates starters.
@@ -119,13 +120,13 @@ fn starters_cannot_create_starters() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     std::fs::write(directory.path().join("Cargo.toml"), "[workspace]\n").expect("a file");
     for arguments in [&["starter", "--out", "new"][..], &["starter", "--help"], &["check-starter"]] {
-        let (code, said) = labs(arguments, directory.path());
-        let sentence = format!(
+        let (code, stderr) = labs(arguments, directory.path());
+        let expected = format!(
             "error: `cargo labs {}` is only available in the instructors' repository, but this tree is a \
              starter\n",
             arguments[0]
         );
-        assert_eq!((code, said), (Some(2), sentence), "{arguments:?}");
+        assert_eq!((code, stderr), (Some(2), expected), "{arguments:?}");
         assert!(!directory.path().join("new").exists());
     }
 }
@@ -140,14 +141,15 @@ fn a_crash_is_reported_with_advice() {
         traces: Traces::Failing { hashes: true },
     };
     let last = Some("lab2a_01 with seed 3".to_owned());
-    let many = request(&["lab2a_01", "lab2a_02"], Seeds::UpTo(10), 4);
+    let parallel = request(&["lab2a_01", "lab2a_02"], Seeds::UpTo(10), 4);
     assert!(
-        describe_crash(&many, last.clone(), "signal: 6").contains(") some time after lab2a_01 with seed 3. ")
+        describe_crash(&parallel, last.clone(), "signal: 6")
+            .contains(") some time after lab2a_01 with seed 3. ")
     );
-    assert!(describe_crash(&many, None, "signal: 6").ends_with("Use --jobs 1 to find the scenario"));
+    assert!(describe_crash(&parallel, None, "signal: 6").ends_with("Use --jobs 1 to find the scenario"));
     // With one job, the crash must have happened in the next run.
-    let one_by_one = describe_crash(&Request { jobs: 1, ..many }, last, "signal: 6");
-    assert!(one_by_one.contains(") right after lab2a_01 with seed 3. ") && !one_by_one.contains("--jobs"));
+    let sequential = describe_crash(&Request { jobs: 1, ..parallel }, last, "signal: 6");
+    assert!(sequential.contains(") right after lab2a_01 with seed 3. ") && !sequential.contains("--jobs"));
     // `replay` has no --jobs option.
     assert_eq!(
         describe_crash(&request(&["lab2a_01"], Seeds::Only(7), 1), None, "signal: 6"),

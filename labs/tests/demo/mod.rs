@@ -18,21 +18,19 @@ fn story(files: &StoryFiles) -> Story {
 fn only_the_faulty_implementation_breaks_the_rule() {
     for files in &STORIES {
         let story = story(files);
-        let wrong = Recording::read(files.faulty, &story, story.ignored_rule.as_deref()).expect(
-            "the trace matches the \
-                script",
-        );
-        let broken = wrong.broken.as_ref().expect("a rule is broken");
+        let faulty = Recording::read(files.faulty, &story, story.ignored_rule.as_deref())
+            .expect("the trace matches the script");
+        let broken = faulty.broken.as_ref().expect("a rule is broken");
         assert_eq!(broken.violation.rule.id, story.rule, "{}", files.name);
-        assert_eq!(wrong.verdicts.failed().count(), 1, "{}: not exactly one broken rule", files.name);
-        let right = Recording::read(files.correct, &story, None).expect("the trace matches the script");
-        assert_eq!(right.verdicts.failed().next(), None, "{}", files.name);
-        let kept = right.verdicts.get(&story.rule);
-        assert!(matches!(kept, Some(Verdict::Pass(1..))), "{}: {kept:?}", files.name);
+        assert_eq!(faulty.verdicts.failed().count(), 1, "{}: not exactly one broken rule", files.name);
+        let correct = Recording::read(files.correct, &story, None).expect("the trace matches the script");
+        assert_eq!(correct.verdicts.failed().next(), None, "{}", files.name);
+        let verdict = correct.verdicts.get(&story.rule);
+        assert!(matches!(verdict, Some(Verdict::Pass(1..))), "{}: {verdict:?}", files.name);
         // The script continues past the rule violation, so that the correct implementation has something to show.
-        assert_eq!(right.lines.len(), story.lines().count() + 1);
-        assert!(broken.line < right.lines.len() - 1, "{}", files.name);
-        assert_ne!(wrong.lines[broken.line], right.lines[broken.line], "{}", files.name);
+        assert_eq!(correct.lines.len(), story.lines().count() + 1);
+        assert!(broken.line < correct.lines.len() - 1, "{}", files.name);
+        assert_ne!(faulty.lines[broken.line], correct.lines[broken.line], "{}", files.name);
     }
 }
 
@@ -40,8 +38,8 @@ fn only_the_faulty_implementation_breaks_the_rule() {
 fn demos_fit_a_terminal_and_work_without_colour() {
     for files in &STORIES {
         let plain = text(files, false);
-        let wide = |line: &&str| line.chars().count() > 80;
-        assert_eq!(plain.lines().find(wide), None, "{}", files.name);
+        let is_too_wide = |line: &&str| line.chars().count() > 80;
+        assert_eq!(plain.lines().find(is_too_wide), None, "{}", files.name);
         assert!(!plain.contains('\x1b'), "{}", files.name);
         let colored = text(files, true);
         assert!(colored.contains('\x1b'), "{}", files.name);
@@ -60,13 +58,13 @@ fn demos_fit_a_terminal_and_work_without_colour() {
 fn demo_text_matches_the_golden_file() {
     let files = STORIES.iter().find(|files| files.name == "lost-vote").expect("the story");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/demo/lost-vote.txt");
-    let reads = text(files, false);
+    let actual = text(files, false);
     if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
-        std::fs::write(&path, &reads).expect("it can be written");
+        std::fs::write(&path, &actual).expect("it can be written");
     }
     let expected = std::fs::read_to_string(&path).expect("the expected text");
-    let differs = reads.lines().zip(expected.lines()).position(|(one, two)| one != two);
-    assert_eq!(reads, expected, "first difference in line {:?}", differs.map(|at| at + 1));
+    let first_difference = actual.lines().zip(expected.lines()).position(|(left, right)| left != right);
+    assert_eq!(actual, expected, "first difference in line {:?}", first_difference.map(|index| index + 1));
 }
 
 #[test]
@@ -99,31 +97,29 @@ fn server_views_include_logs_snapshots_and_disks() {
 
 #[test]
 fn recordings_of_other_scripts_are_rejected() {
-    let [one, two, ..] = STORIES;
-    let cut = &two.correct[..two.correct.len() - 400];
+    let [other, figure8, ..] = STORIES;
+    let cut = &figure8.correct[..figure8.correct.len() - 400];
     let cases = [
-        (StoryFiles { faulty: two.correct, ..two }, "the faulty implementation does not break L3"),
-        (StoryFiles { correct: two.faulty, ..two }, "the correct implementation breaks a rule"),
-        (StoryFiles { faulty: one.faulty, ..two }, "the faulty implementation does not break L3"),
-        (StoryFiles { correct: cut, ..two }, "is cut off"),
-        (StoryFiles { script: "# title\n# rule: L3\n", ..two }, "the script header has no `wrong`"),
-        (StoryFiles { script: "", ..two }, "the script has no title"),
+        (StoryFiles { faulty: figure8.correct, ..figure8 }, "the faulty implementation does not break L3"),
+        (StoryFiles { correct: figure8.faulty, ..figure8 }, "the correct implementation breaks a rule"),
+        (StoryFiles { faulty: other.faulty, ..figure8 }, "the faulty implementation does not break L3"),
+        (StoryFiles { correct: cut, ..figure8 }, "is cut off"),
+        (StoryFiles { script: "# title\n# rule: L3\n", ..figure8 }, "the script header has no `wrong`"),
+        (StoryFiles { script: "", ..figure8 }, "the script has no title"),
     ];
-    for (files, sentence) in cases {
-        let said = pages(&files, false).expect_err("the demo is invalid").to_string();
-        let kit = said.starts_with("the demo figure8 is corrupt: ")
-            && said.ends_with(
-                "This is a bug in the \
-                kit",
-            );
-        assert!(kit && said.contains(sentence), "{said}");
+    for (files, expected) in cases {
+        let message = pages(&files, false).expect_err("the demo is invalid").to_string();
+        let blames_kit = message.starts_with("the demo figure8 is corrupt: ")
+            && message.ends_with("This is a bug in the kit");
+        assert!(blames_kit && message.contains(expected), "{message}");
     }
     // A script without its last scene does not match its recordings.
-    let (shorter, _) = two.script.rsplit_once("\n\n").expect("scenes");
-    let shorter: &'static str = Box::leak(shorter.to_owned().into_boxed_str());
-    let said =
-        pages(&StoryFiles { script: shorter, ..two }, false).expect_err("the demo is invalid").to_string();
-    assert!(said.contains("the trace continues after the last line of the script"), "{said}");
+    let (shorter, _) = figure8.script.rsplit_once("\n\n").expect("scenes");
+    let shorter: &'static str = shorter.to_owned().leak();
+    let message = pages(&StoryFiles { script: shorter, ..figure8 }, false)
+        .expect_err("the demo is invalid")
+        .to_string();
+    assert!(message.contains("the trace continues after the last line of the script"), "{message}");
 }
 
 #[test]
@@ -141,16 +137,16 @@ fn demos_refer_to_existing_tests_and_mutants() {
             assert!(!mutants.is_dir() || mutants.join(format!("{id}.toml")).is_file(), "{id}");
         }
     }
-    let mut there: Vec<String> = std::fs::read_dir(root.join("labs/demos"))
+    let mut present: Vec<String> = std::fs::read_dir(root.join("labs/demos"))
         .expect("the stories")
         .map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned())
         .collect();
     let kinds = ["right.jsonl", "script", "wrong.jsonl"];
-    let mut told: Vec<String> =
+    let mut expected: Vec<String> =
         STORIES.iter().flat_map(|files| kinds.map(|kind| format!("{}.{kind}", files.name))).collect();
-    there.sort();
-    told.sort();
-    assert_eq!(there, told, "a demo without recordings, or one that is not listed");
+    present.sort();
+    expected.sort();
+    assert_eq!(present, expected, "a demo without recordings, or one that is not listed");
 }
 
 #[test]
@@ -158,21 +154,21 @@ fn the_demo_command_runs_end_to_end() {
     let demo = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
         let output = command.arg("demo").args(arguments).stdin(Stdio::null()).output().expect("it starts");
-        let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        (output.status.code(), said(&output.stdout), said(&output.stderr))
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        (output.status.code(), text(&output.stdout), text(&output.stderr))
     };
     let (code, listed, _) = demo(&[]);
-    let named = STORIES.iter().all(|files| listed.contains(&format!("\n  {:<17}", files.name)));
-    assert!(code == Some(0) && named, "{listed}");
-    let (code, said, _) = demo(&["figure8"]);
+    let lists_all = STORIES.iter().all(|files| listed.contains(&format!("\n  {:<17}", files.name)));
+    assert!(code == Some(0) && lists_all, "{listed}");
+    let (code, stdout, _) = demo(&["figure8"]);
     let figure8 = STORIES.iter().find(|files| files.name == "figure8").expect("the story");
-    assert_eq!((code, said), (Some(0), text(figure8, false)), "waits for a key, or uses colours");
-    let (code, _, said) = demo(&["figure9"]);
-    assert_eq!((code, said.as_str()), (Some(2), "error: unknown demo `figure9`; did you mean figure8?\n"));
-    let (code, _, said) = demo(&["x"]);
-    let sentence = "error: unknown demo `x`; known demos: one-way-cut, figure8, lost-vote, snapshot, \
+    assert_eq!((code, stdout), (Some(0), text(figure8, false)), "waits for a key, or uses colours");
+    let (code, _, stderr) = demo(&["figure9"]);
+    assert_eq!((code, stderr.as_str()), (Some(2), "error: unknown demo `figure9`; did you mean figure8?\n"));
+    let (code, _, stderr) = demo(&["x"]);
+    let expected = "error: unknown demo `x`; known demos: one-way-cut, figure8, lost-vote, snapshot, \
         no-joint, no-noop-barrier and early-vote\n";
-    assert_eq!((code, said.as_str()), (Some(2), sentence));
-    let (code, _, said) = demo(&["figure8", "--auto", "-1"]);
-    assert!(code == Some(2) && said.contains("expected a whole number of milliseconds"), "{said}");
+    assert_eq!((code, stderr.as_str()), (Some(2), expected));
+    let (code, _, stderr) = demo(&["figure8", "--auto", "-1"]);
+    assert!(code == Some(2) && stderr.contains("expected a whole number of milliseconds"), "{stderr}");
 }

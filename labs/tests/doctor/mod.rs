@@ -22,14 +22,20 @@ fn healthy() -> Facts {
         location: Location::Course(vec!["lab1".to_owned(), "lab2a".to_owned()]),
         held_for_review: Vec::new(),
         terminal: Some(Terminal { columns: Some(120), colors: true }),
-        guarantee: Guarantee::Known(GuaranteeLine {
-            protected: true,
-            clock: true,
-            randomness: true,
-            hash_order: true,
-            threads: true,
-            sentence: "A run is a function of its seed, whatever your code does.".to_owned(),
-        }),
+        guarantee: Guarantee::Known(full_guarantee(
+            "A run is a function of its seed, whatever your code does.",
+        )),
+    }
+}
+
+fn full_guarantee(message: &str) -> GuaranteeLine {
+    GuaranteeLine {
+        protected: true,
+        clock: true,
+        randomness: true,
+        hash_order: true,
+        threads: true,
+        sentence: message.to_owned(),
     }
 }
 
@@ -43,7 +49,7 @@ fn diagnosis_line(facts: &Facts, name: &str) -> (Health, String) {
     assert_eq!(line.health == Health::Ok, line.remedy.is_none(), "a problem without a remedy: {line:?}");
     let remedy = line.remedy.unwrap_or_default();
     assert!(remedy.is_empty() || remedy.ends_with('.'), "{remedy}");
-    (line.health, format!("{} {remedy}", line.sentence).trim().to_owned())
+    (line.health, format!("{} {remedy}", line.message).trim().to_owned())
 }
 
 #[test]
@@ -69,7 +75,7 @@ This machine is ready for the labs.
 
 #[test]
 fn other_systems_are_told_what_is_missing_and_how_to_get_linux() {
-    for (os, name, way) in [
+    for (os, name, remedy) in [
         ("macos", "On macOS", "dev container"),
         ("windows", "On Windows", "wsl --install"),
         ("freebsd", "On freebsd", "virtual machine"),
@@ -77,7 +83,7 @@ fn other_systems_are_told_what_is_missing_and_how_to_get_linux() {
         let facts = Facts { os: Some(os), ..healthy() };
         let (health, text) = diagnosis_line(&facts, "system");
         assert_eq!((health, diagnose(&facts)[0].name), (Health::Warn, "system"));
-        assert!(text.contains(name) && text.contains("infinite loops") && text.contains(way), "{text}");
+        assert!(text.contains(name) && text.contains("infinite loops") && text.contains(remedy), "{text}");
     }
 }
 
@@ -116,24 +122,25 @@ The labs cannot run here until 2 problems are fixed. 5 warnings.
 
 #[test]
 fn old_compilers_fail_and_unknown_ones_warn() {
-    let with = |rustc: &str| diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy() }, "rust");
-    assert_eq!(with("rustc 1.88.0 (x)").0, Health::Ok);
-    assert_eq!(with("rustc 2.0.0 (x)").0, Health::Ok);
-    assert_eq!(with("rustc 1.100.0-nightly (x)").0, Health::Ok);
-    let (health, text) = with("rustc 1.87.0 (x)");
+    let diagnose_rustc =
+        |rustc: &str| diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy() }, "rust");
+    assert_eq!(diagnose_rustc("rustc 1.88.0 (x)").0, Health::Ok);
+    assert_eq!(diagnose_rustc("rustc 2.0.0 (x)").0, Health::Ok);
+    assert_eq!(diagnose_rustc("rustc 1.100.0-nightly (x)").0, Health::Ok);
+    let (health, text) = diagnose_rustc("rustc 1.87.0 (x)");
     assert_eq!(health, Health::Fail);
     assert!(text.contains("is too old; the course needs 1.88 or later") && text.contains("`rustup update`"));
-    assert_eq!(with("rustc of my own").0, Health::Warn);
+    assert_eq!(diagnose_rustc("rustc of my own").0, Health::Warn);
     let cargo = diagnosis_line(&Facts { cargo: None, ..healthy() }, "rust");
     assert_eq!((cargo.0, cargo.1.contains("cargo is not in the PATH")), (Health::Fail, true));
 }
 
 #[test]
 fn code_that_is_held_for_review_is_reported_with_its_location() {
-    let what = "raft/src/core/election.rs:3:1: `unsafe` can change any memory".to_owned();
+    let finding = "raft/src/core/election.rs:3:1: `unsafe` can change any memory".to_owned();
     let (health, text) =
-        diagnosis_line(&Facts { held_for_review: vec![what.clone()], ..healthy() }, "your code");
-    assert_eq!((health, text.contains(&what)), (Health::Warn, true));
+        diagnosis_line(&Facts { held_for_review: vec![finding.clone()], ..healthy() }, "your code");
+    assert_eq!((health, text.contains(&finding)), (Health::Warn, true));
 }
 
 #[test]
@@ -151,10 +158,8 @@ fn insufficient_resources_warn_or_fail() {
     assert!(health == Health::Warn && text.contains("60 columns, without colours"), "{text}");
     let broken = Facts { location: Location::BrokenCourse("it names no part".to_owned()), ..healthy() };
     assert_eq!(diagnosis_line(&broken, "course").0, Health::Fail);
-    assert_eq!(
-        diagnosis_line(&Facts { location: Location::OtherWorkspace, ..healthy() }, "course").0,
-        Health::Fail
-    );
+    let other_workspace = Facts { location: Location::OtherWorkspace, ..healthy() };
+    assert_eq!(diagnosis_line(&other_workspace, "course").0, Health::Fail);
 }
 
 #[test]
@@ -177,22 +182,14 @@ fn flags_are_rated_by_their_effect() {
     let file = Some(PathBuf::from("course/.cargo/config.toml"));
     let setting = Setting { file, ..setting("build.rustflags", "-C panic=abort") };
     let (_, text) = diagnosis_line(&Facts { settings: vec![setting], ..healthy() }, "build");
-    assert!(
-        text.contains("in course/.cargo/config.toml")
-            && text.ends_with("remove build.rustflags from that file.")
-    );
+    assert!(text.contains("in course/.cargo/config.toml"));
+    assert!(text.ends_with("remove build.rustflags from that file."));
 }
 
 #[test]
 fn missing_guarantees_are_listed() {
-    let line = GuaranteeLine {
-        protected: false,
-        clock: true,
-        randomness: true,
-        hash_order: false,
-        threads: false,
-        sentence: "Code that uses hash maps may run differently.".to_owned(),
-    };
+    let line = full_guarantee("Code that uses hash maps may run differently.");
+    let line = GuaranteeLine { protected: false, hash_order: false, threads: false, ..line };
     let json = Line::Guarantee(line.clone()).to_json();
     assert!(json.starts_with("{\"type\":\"guarantee\",\"protected\":false,"), "{json}");
     let (health, text) =
@@ -204,8 +201,8 @@ fn missing_guarantees_are_listed() {
         ),
         "{text}"
     );
-    let silent = |fresh| Guarantee::NoResponse { fresh };
-    for unknown in [Guarantee::NotBuilt, Guarantee::BuildFailed, silent(true), silent(false)] {
+    let no_response = |fresh| Guarantee::NoResponse { fresh };
+    for unknown in [Guarantee::NotBuilt, Guarantee::BuildFailed, no_response(true), no_response(false)] {
         let facts = Facts { guarantee: unknown, ..healthy() };
         let (health, text) = diagnosis_line(&facts, "guarantee");
         assert!(health == Health::Warn && text.starts_with("Unknown: "), "{text}");
@@ -228,18 +225,14 @@ fn doctor(directory: &Path, environment: &[(&str, &str)]) -> Output {
 #[test]
 fn the_doctor_command_runs_end_to_end() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let write = |name: &str, text: &str| {
-        let path = directory.path().join(name);
-        std::fs::create_dir_all(path.parent().expect("it is in the directory")).expect("a directory");
-        std::fs::write(path, text).expect("a file");
-    };
-    let look = |environment: &[(&str, &str)]| {
+    let write = |path: &str, text: &str| crate::write_file(directory.path(), path, text);
+    let run_doctor = |environment: &[(&str, &str)]| {
         let output = doctor(directory.path(), environment);
         // The line breaks depend on the name of the directory.
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         (output.status.code(), text.split_whitespace().collect::<Vec<_>>().join(" "))
     };
-    let (code, text) = look(&[]);
+    let (code, text) = run_doctor(&[]);
     assert!(code == Some(1) && text.contains("There is no Cargo.toml in this directory"), "{text}");
     // A minimal course. Cargo requires at least one package.
     write(
@@ -248,20 +241,20 @@ fn the_doctor_command_runs_end_to_end() {
     );
     write("src/lib.rs", "");
     write("labs/student-files.toml", "[[part]]\nlab = \"lab1\"\nfiles = [\"src/lib.rs\"]\n");
-    let (code, text) = look(&[]);
+    let (code, text) = run_doctor(&[]);
     assert!(text.contains("Found a course with lab1.") && text.contains("needs 1.2 or later"), "{text}");
     assert!(text.contains("the test program has not been built yet"), "{text}");
     assert_eq!(code, Some(0), "{text}");
     write(".cargo/config.toml", "[build]\nrustflags = [\"-C\", \"panic=abort\"]\n");
-    let (code, text) = look(&[]);
+    let (code, text) = run_doctor(&[]);
     assert!(code == Some(1) && text.contains("build.rustflags is set to `-C panic=abort`"), "{text}");
     // The environment overrides the file.
-    let (code, text) = look(&[("RUSTFLAGS", "-C target-cpu=native")]);
+    let (code, text) = run_doctor(&[("RUSTFLAGS", "-C target-cpu=native")]);
     assert!(code == Some(0) && text.contains("RUSTFLAGS: set, but"), "{text}");
-    let (code, text) = look(&[("CARGO_ENCODED_RUSTFLAGS", "-C\u{1f}panic=abort"), ("RUSTFLAGS", "-g")]);
+    let (code, text) = run_doctor(&[("CARGO_ENCODED_RUSTFLAGS", "-C\u{1f}panic=abort"), ("RUSTFLAGS", "-g")]);
     assert!(code == Some(1) && text.contains("CARGO_ENCODED_RUSTFLAGS is set to `-C panic=abort`"), "{text}");
     write("Cargo.toml", "[workspace\n");
-    let (code, text) = look(&[]);
+    let (code, text) = run_doctor(&[]);
     assert!(code == Some(1) && text.contains("The course cannot be read"), "{text}");
 }
 
@@ -271,33 +264,22 @@ fn the_doctor_command_runs_end_to_end() {
 fn the_newest_test_program_is_queried() {
     use std::os::unix::fs::PermissionsExt;
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (root, deps) = (directory.path(), directory.path().join("target/debug/deps"));
-    std::fs::create_dir_all(root.join("a/tests/labs")).expect("a directory");
-    std::fs::create_dir_all(root.join("labs")).expect("a directory");
-    std::fs::create_dir_all(&deps).expect("a directory");
-    std::fs::write(root.join("Cargo.toml"), "[workspace]\nmembers = [\"a\"]\nresolver = \"3\"\n")
-        .expect("a file");
-    std::fs::write(root.join("a/Cargo.toml"), "[package]\nname = \"a\"\n").expect("a file");
-    std::fs::write(root.join("a/tests/labs/main.rs"), "").expect("a file");
-    let parts = "[[part]]\nlab = \"lab1\"\nfiles = [\"a/x.rs\"]\n";
-    std::fs::write(root.join("labs/student-files.toml"), parts).expect("a file");
+    let root = directory.path();
+    let deps = directory.path().join("target/debug/deps");
+    let write = |path: &str, text: &str| crate::write_file(root, path, text);
+    write("Cargo.toml", "[workspace]\nmembers = [\"a\"]\nresolver = \"3\"\n");
+    write("a/Cargo.toml", "[package]\nname = \"a\"\n");
+    write("a/tests/labs/main.rs", "");
+    write("labs/student-files.toml", "[[part]]\nlab = \"lab1\"\nfiles = [\"a/x.rs\"]\n");
     let program = |name: &str, sources: &str, line: &str| {
         let path = deps.join(name);
-        std::fs::write(&path, format!("#!/bin/sh\n[ \"$1 $2\" = '--raftlab guarantee' ] && echo '{line}'\n"))
-            .expect("a file");
+        let script = format!("#!/bin/sh\n[ \"$1 $2\" = '--raftlab guarantee' ] && echo '{line}'\n");
+        crate::write_file(&deps, name, &script);
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("it can be run");
-        std::fs::write(deps.join(format!("{name}.d")), format!("{}: {sources}\n", path.display()))
-            .expect("a file");
+        crate::write_file(&deps, &format!("{name}.d"), &format!("{}: {sources}\n", path.display()));
     };
     let text = || String::from_utf8_lossy(&doctor(root, &[]).stdout).into_owned();
-    let line = Line::Guarantee(GuaranteeLine {
-        protected: true,
-        clock: true,
-        randomness: true,
-        hash_order: true,
-        threads: true,
-        sentence: "Runs are reproducible.".to_owned(),
-    });
+    let line = Line::Guarantee(full_guarantee("Runs are reproducible."));
     program("labs-1", "labs/src/main.rs", &line.to_json());
     assert!(text().contains("the test program has not been built yet"), "{}", text());
     program("labs-2", "a/tests/labs/main.rs a/src/lib.rs", "not a message");

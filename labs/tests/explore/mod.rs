@@ -17,7 +17,7 @@ fn bounds_without_the_required_log_are_reported() {
         elections.contains("left out    proposals, failures: these need a log; add log=1."),
         "{elections}"
     );
-    for whole in [summary(&[("log", 1), ("proposals", 1)]), summary(&[("log", 0), ("proposals", 0)])] {
-        assert!(!whole.contains("left out"), "{whole}");
+    for complete in [summary(&[("log", 1), ("proposals", 1)]), summary(&[("log", 0), ("proposals", 0)])] {
+        assert!(!complete.contains("left out"), "{complete}");
     }
 }

@@ -11,10 +11,10 @@ fn files(path: &str, text: &str) -> Files {
 
 #[test]
 fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
-    let of_source = |text: &str| tokens(text).expect("Rust");
-    let same =
+    let tokens_of = |text: &str| tokens(text).expect("Rust");
+    let equivalent =
         "#![doc = \"Another.\"]\n\n/** Long. */ pub fn vote(term: u64)\n-> bool {\n    /* so */ term > 1\n}";
-    assert_eq!(of_source(SOURCE), of_source(same));
+    assert_eq!(tokens_of(SOURCE), tokens_of(equivalent));
     for other in [
         SOURCE.replace("> 1", ">= 1"),
         SOURCE.replace("pub ", ""),
@@ -22,7 +22,7 @@ fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
         format!("#[doc(hidden)]\n{SOURCE}"),
         SOURCE.replace("{ term > 1 }", "{ { term > 1 } }"),
     ] {
-        assert_ne!(of_source(SOURCE), of_source(&other), "{other}");
+        assert_ne!(tokens_of(SOURCE), tokens_of(&other), "{other}");
     }
     assert_eq!(significant_lines("# why\nservers s1\n\n  # more\nreal s1  \n"), "servers s1\nreal s1\n");
 }
@@ -30,7 +30,7 @@ fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
 #[test]
 fn only_code_that_affects_runs_changes_the_fingerprint() {
     let code = |path: &str, text: &str| code(&files(path, text)).expect("a fingerprint");
-    let none = code("README.md", "");
+    let baseline = code("README.md", "");
     for path in [
         "labs/src/run.rs",
         "labrpc/src/tcp.rs",
@@ -38,7 +38,7 @@ fn only_code_that_affects_runs_changes_the_fingerprint() {
         "raft/benches/x.rs",
         "raft/src/x.md",
     ] {
-        assert_eq!(code(path, SOURCE), none, "{path}");
+        assert_eq!(code(path, SOURCE), baseline, "{path}");
     }
     let scripts = "raft/tests/labs/scripts/a.script";
     for path in [
@@ -51,7 +51,7 @@ fn only_code_that_affects_runs_changes_the_fingerprint() {
         "labrpc/tokio/src/a.rs",
         scripts,
     ] {
-        assert_ne!(code(path, SOURCE), none, "{path}");
+        assert_ne!(code(path, SOURCE), baseline, "{path}");
     }
     assert_ne!(code("raft/src/a.rs", SOURCE), code("raft/src/b.rs", SOURCE), "a file's name counts");
     assert_eq!(code(scripts, "# a\nreal s1\n"), code(scripts, "# b\nreal s1\n"));
@@ -60,23 +60,23 @@ fn only_code_that_affects_runs_changes_the_fingerprint() {
 /// Fingerprints are stored in files that users keep: soak reports and shrunk runs.
 #[test]
 fn fingerprints_are_stable() {
-    let all = files("raft/tests/labs/lab2a.rs", SOURCE);
-    assert_eq!(code(&all).expect("valid Rust"), "0f6c194dcffd514cae5792a4bf32373e");
-    assert_eq!(kit(&all).expect("valid Rust"), "c467f466385b3dd717d37686ec0c23a1");
+    let sources = files("raft/tests/labs/lab2a.rs", SOURCE);
+    assert_eq!(code(&sources).expect("valid Rust"), "0f6c194dcffd514cae5792a4bf32373e");
+    assert_eq!(kit(&sources).expect("valid Rust"), "c467f466385b3dd717d37686ec0c23a1");
 }
 
 #[test]
 fn packages_with_scenarios_are_found() {
-    let mut all = files("raft/tests/labs/main.rs", SOURCE);
-    all.insert("kvserver/tests/labs/main.rs".to_owned(), SOURCE.into());
-    all.insert("labrpc/tests/main.rs".to_owned(), SOURCE.into());
-    assert_eq!(packages(&all), ["kvserver", "raft"]);
+    let mut sources = files("raft/tests/labs/main.rs", SOURCE);
+    sources.insert("kvserver/tests/labs/main.rs".to_owned(), SOURCE.into());
+    sources.insert("labrpc/tests/main.rs".to_owned(), SOURCE.into());
+    assert_eq!(packages(&sources), ["kvserver", "raft"]);
 }
 
 #[test]
 fn invalid_sources_are_reported_by_name() {
     let error =
         hash_files(&files("raft/src/a.rs", "fn vote( {"), |_| true).expect_err("the source is invalid");
-    let said = format!("{error:#}");
-    assert!(said.starts_with("raft/src/a.rs is not valid Rust: "), "{said}");
+    let message = format!("{error:#}");
+    assert!(message.starts_with("raft/src/a.rs is not valid Rust: "), "{message}");
 }

@@ -9,9 +9,12 @@ fn findings(text: &str) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_forbidden(text: &str, what: &str) {
-    let whats = findings(text);
-    assert!(whats.iter().any(|one| one.contains(what)), "`{text}` was not refused for `{what}`: {whats:?}");
+fn assert_forbidden(text: &str, expected: &str) {
+    let messages = findings(text);
+    assert!(
+        messages.iter().any(|message| message.contains(expected)),
+        "`{text}` was not refused for `{expected}`: {messages:?}"
+    );
 }
 
 #[track_caller]
@@ -56,7 +59,7 @@ fn imports_aliases_and_macros_are_resolved() {
 
 #[test]
 fn every_kind_of_forbidden_construct_is_found() {
-    for (text, what) in [
+    for (text, expected) in [
         ("unsafe fn f() {}", "`unsafe`"),
         ("#[unsafe(no_mangle)] fn write() {}", "no_mangle"),
         ("#[cfg_attr(all(), export_name = \"write\")] fn f() {}", "export_name"),
@@ -84,7 +87,7 @@ fn every_kind_of_forbidden_construct_is_found() {
             "`dyn Object`",
         ),
     ] {
-        assert_forbidden(text, what);
+        assert_forbidden(text, expected);
     }
 }
 
@@ -174,15 +177,14 @@ fn unusual_legitimate_code_is_only_flagged() {
 #[test]
 fn only_listed_student_files_are_checked() {
     let tree = tempfile::tempdir().expect("a folder can be made");
-    let write = |path: &str, text: &str| {
-        let path = tree.path().join(path);
-        std::fs::create_dir_all(path.parent().expect("it is in a folder")).expect("a folder can be made");
-        std::fs::write(path, text).expect("it can be written");
-    };
+    let write = |path: &str, text: &str| crate::write_file(tree.path(), path, text);
     write("labs/student-files.toml", "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n");
     write("raft/src/core/election.rs", "fn vote() {}\n\nuse std::fs;\n");
     write("raft/src/driver.rs", "use std::fs;\n");
-    let found = held_for_review(tree.path());
-    assert_eq!(found.len(), 1, "{found:?}");
-    assert!(found[0].starts_with("raft/src/core/election.rs:3:10: `std::fs` accesses files"), "{found:?}");
+    let messages = held_for_review(tree.path());
+    assert_eq!(messages.len(), 1, "{messages:?}");
+    assert!(
+        messages[0].starts_with("raft/src/core/election.rs:3:10: `std::fs` accesses files"),
+        "{messages:?}"
+    );
 }

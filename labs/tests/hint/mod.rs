@@ -18,24 +18,24 @@ fn workspace() -> Workspace {
     Workspace { root, target_directory: None }
 }
 
-/// Returns the path and text of every file under `folder` whose name ends with `ending`.
-fn texts(folder: &Path, ending: &str) -> Vec<(PathBuf, String)> {
-    let mut found = Vec::new();
+/// Returns the path and text of every file under `folder` whose name ends with `extension`.
+fn texts(folder: &Path, extension: &str) -> Vec<(PathBuf, String)> {
+    let mut files = Vec::new();
     for entry in fs::read_dir(folder).expect("a folder").flatten() {
         let path = entry.path();
         if path.is_dir() {
-            found.extend(texts(&path, ending));
-        } else if path.to_string_lossy().ends_with(ending) {
-            found.push((path.clone(), fs::read_to_string(path).expect("sources are UTF-8")));
+            files.extend(texts(&path, extension));
+        } else if path.to_string_lossy().ends_with(extension) {
+            files.push((path.clone(), fs::read_to_string(path).expect("sources are UTF-8")));
         }
     }
-    found
+    files
 }
 
 /// Returns the names of all scenarios, found in their sources.
 fn scenarios(root: &Path) -> BTreeSet<String> {
-    let all = ["raft/tests/labs", "kvserver/tests/labs"].map(|folder| texts(&root.join(folder), ".rs"));
-    let quoted = all.iter().flatten().flat_map(|(_, text)| text.split('"').skip(1));
+    let sources = ["raft/tests/labs", "kvserver/tests/labs"].map(|folder| texts(&root.join(folder), ".rs"));
+    let quoted = sources.iter().flatten().flat_map(|(_, text)| text.split('"').skip(1));
     let is_name = |word: &&str| {
         let mut parts = word.split('_');
         let lab = parts.next().is_some_and(|part| part.starts_with("lab") && part.len() > 3);
@@ -58,28 +58,26 @@ fn hints_are_complete_and_up_to_date() {
         let chapter = hint_files::read_part_hints(&root, &part.lab).expect("hints");
         let texts = part.files.iter().map(|file| fs::read_to_string(root.join(file)).expect("a listed file"));
         let functions = texts.flat_map(|text| marked_functions(&text, &part.lab));
-        let of = |hints: &[Hints]| hints.iter().map(|hints| hints.name.clone()).collect::<BTreeSet<_>>();
-        let same = |what: &str, hints: &[Hints], there: BTreeSet<String>| {
-            let hinted = of(hints);
-            let lacking: Vec<&String> = there.difference(&hinted).collect();
-            let stale: Vec<&String> = hinted.difference(&there).collect();
+        let names_of =
+            |hints: &[Hints]| hints.iter().map(|hints| hints.name.clone()).collect::<BTreeSet<_>>();
+        let assert_complete = |kind: &str, hints: &[Hints], expected: BTreeSet<String>| {
+            let hinted = names_of(hints);
+            let missing: Vec<&String> = expected.difference(&hinted).collect();
+            let stale: Vec<&String> = hinted.difference(&expected).collect();
             let file = format!("{}/{}.toml", hint_files::FOLDER, part.lab);
             assert!(
-                lacking.is_empty() && stale.is_empty(),
-                "{file}: {what} without hints: {lacking:?}; outdated hints: {stale:?}"
+                missing.is_empty() && stale.is_empty(),
+                "{file}: {kind} without hints: {missing:?}; outdated hints: {stale:?}"
             );
             assert_eq!(hinted.len(), hints.len(), "{file} has duplicate hints");
         };
-        same("functions", &chapter.functions, functions.collect());
+        assert_complete("functions", &chapter.functions, functions.collect());
         let prefix = format!("{}_", part.lab);
-        same(
-            "tests",
-            &chapter.tests,
-            scenarios.iter().filter(|name| name.starts_with(&prefix)).cloned().collect(),
-        );
+        let tests = scenarios.iter().filter(|name| name.starts_with(&prefix));
+        assert_complete("tests", &chapter.tests, tests.cloned().collect());
     }
     let rules: Vec<String> =
-        hint_files::read_rule_hints(&root).expect("hints").into_iter().map(|look| look.name).collect();
+        hint_files::read_rule_hints(&root).expect("hints").into_iter().map(|hint| hint.name).collect();
     assert_eq!(rules, tracecheck::rules().iter().map(|rule| rule.id.to_owned()).collect::<Vec<_>>());
 }
 
@@ -104,14 +102,14 @@ fn functions_come_in_the_order_of_the_books_steps() {
         };
         let hinted = hint_files::read_part_hints(&root, &part.lab).expect("hints").functions;
         let hinted: Vec<&str> = hinted.iter().map(|hints| hints.name.as_str()).collect();
-        let mut told: Vec<&str> = Vec::new();
+        let mut mentioned: Vec<&str> = Vec::new();
         for step in steps(&book) {
             // A step can revisit a function, even one from an earlier part.
-            if hinted.contains(&step) && !told.contains(&step) {
-                told.push(step);
+            if hinted.contains(&step) && !mentioned.contains(&step) {
+                mentioned.push(step);
             }
         }
-        assert_eq!(hinted, told, "{}: the hints are not in the order of the chapter's steps", part.lab);
+        assert_eq!(hinted, mentioned, "{}: the hints are not in the order of the chapter's steps", part.lab);
     }
 }
 
@@ -131,7 +129,7 @@ fn is_unknown_reference(quoted: &str, root: &Path, sources: &str, scenarios: &BT
     if quoted.contains('/') {
         return !root.join(quoted).is_file();
     }
-    let word = quoted.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
+    let word = quoted.chars().all(|character| character.is_alphanumeric() || character == '_');
     !word || !(scenarios.contains(quoted) || sources.contains(quoted))
 }
 
@@ -144,40 +142,40 @@ fn hints_are_prose_of_reasonable_length() {
         .flat_map(|folder| texts(&root.join(folder), ".rs"))
         .map(|(_, text)| text)
         .collect();
-    let mut wrong = Vec::new();
-    let mut look = |name: &str, text: &str, least: usize, most: usize| {
+    let mut problems = Vec::new();
+    let mut check = |name: &str, text: &str, min: usize, max: usize| {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let length = text.chars().count();
-        if !(least..=most).contains(&length) {
-            wrong.push(format!("{name}: {length} characters, expected {least} to {most}: {text}"));
+        if !(min..=max).contains(&length) {
+            problems.push(format!("{name}: {length} characters, expected {min} to {max}: {text}"));
         }
         if !text.ends_with(['.', '?']) {
-            wrong.push(format!("{name} does not end with a full stop or question mark: {text}"));
+            problems.push(format!("{name} does not end with a full stop or question mark: {text}"));
         }
-        for sign in CODE_MARKERS.iter().filter(|sign| text.contains(*sign)) {
-            wrong.push(format!("{name} contains code (`{sign}`): {text}"));
+        for marker in CODE_MARKERS.iter().filter(|marker| text.contains(*marker)) {
+            problems.push(format!("{name} contains code (`{marker}`): {text}"));
         }
         for quoted in text.split('`').skip(1).step_by(2) {
             if is_unknown_reference(quoted, &root, &sources, &scenarios) {
-                wrong.push(format!("{name} mentions `{quoted}`, which does not exist"));
+                problems.push(format!("{name} mentions `{quoted}`, which does not exist"));
             }
         }
     };
     for part in StudentFiles::load(&root).expect("the list of students' files").parts {
         let chapter = hint_files::read_part_hints(&root, &part.lab).expect("hints");
         for hints in chapter.functions.iter().chain(&chapter.tests) {
-            for (text, (least, most)) in levels(hints).into_iter().zip([(40, 260), (80, 360), (30, 600)]) {
-                look(&hints.name, text, least, most);
+            for (text, (min, max)) in levels(hints).into_iter().zip([(40, 260), (80, 360), (30, 600)]) {
+                check(&hints.name, text, min, max);
             }
             if !hints.question.contains('?') {
-                look(&hints.name, "The first hint does not ask a question", 0, 0);
+                check(&hints.name, "The first hint does not ask a question", 0, 0);
             }
         }
     }
     for rule in hint_files::read_rule_hints(&root).expect("hints") {
-        look(&rule.name, &rule.steps, 60, 360);
+        check(&rule.name, &rule.steps, 60, 360);
     }
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    assert!(problems.is_empty(), "\n{}", problems.join("\n"));
 }
 
 #[test]
@@ -185,7 +183,7 @@ fn hints_are_found_by_name() {
     let workspace = workspace();
     let course = Course::load(&workspace).expect("a course");
     let book = HintBook::read(&workspace.root, &course).expect("hints");
-    let name = |asked: &str| book.find(asked).map(|topic| topic.name()).map_err(|error| error.message);
+    let name = |query: &str| book.find(query).map(|topic| topic.name()).map_err(|error| error.message);
     assert_eq!(name("on_vote").as_deref(), Ok("on_vote"));
     assert_eq!(name("lab2a_02").as_deref(), Ok("lab2a_02_votes_once"));
     assert_eq!(name("e3").as_deref(), Ok("E3"));

@@ -34,9 +34,14 @@ fn main() -> ExitCode {
     scenario::main(&[], tests.map(test_list::extra_test).collect())
 }
 
-/// Runs a `cargo labs` command on the generated suite. Returns the exit code, standard output and standard error.
+/// Runs a `cargo labs` command  on the generated suite.
 fn labs(arguments: &[&str]) -> (Option<i32>, String, String) {
-    let output = command(arguments).output().expect("the command starts");
+    output_of(&mut command(arguments))
+}
+
+/// Runs a command. Returns the exit code, standard output and standard error.
+fn output_of(command: &mut Command) -> (Option<i32>, String, String) {
+    let output = command.output().expect("the command starts");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
@@ -44,8 +49,8 @@ fn labs(arguments: &[&str]) -> (Option<i32>, String, String) {
 /// Prepares a `cargo labs` command for the generated suite.
 fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
-    let me = std::env::current_exe().expect("a running program has a path");
-    command.args(arguments).arg("--binary").arg(me);
+    let executable = std::env::current_exe().expect("a running program has a path");
+    command.args(arguments).arg("--binary").arg(executable);
     command.env("RAFTLAB_SUITE", "all").env_remove("RAFTLAB_PATIENCE");
     command
 }

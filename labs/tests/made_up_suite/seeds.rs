@@ -46,11 +46,12 @@ fn seeds_with_bug() -> Vec<u64> {
 }
 
 fn a_bug_in_one_of_a_thousand_seeds_is_found() {
-    let there = directory();
-    let (code, out, said) = run(&["soak", "lab2a", "--format", "json"], there.path());
-    assert_eq!(code, Some(1), "{said}");
-    assert_eq!(out, fs::read_to_string(there.path().join("report.json")).expect("a report"));
-    let (report, bug) = (soak_report(there.path()), seeds_with_bug());
+    let folder = directory();
+    let (code, stdout, stderr) = run(&["soak", "lab2a", "--format", "json"], folder.path());
+    assert_eq!(code, Some(1), "{stderr}");
+    assert_eq!(stdout, fs::read_to_string(folder.path().join("report.json")).expect("a report"));
+    let report = soak_report(folder.path());
+    let bug = seeds_with_bug();
     assert!((5..20).contains(&bug.len()), "the bug does not occur in about one seed of a thousand");
     let [failing] = &report.failures[..] else {
         panic!("not exactly one scenario and cause: {:?}", report.failures)
@@ -58,50 +59,51 @@ fn a_bug_in_one_of_a_thousand_seeds_is_found() {
     assert_eq!((failing.failures.cause.as_str(), &failing.failures.seeds), ("E1", &bug));
     assert_eq!(failing.replay, format!("cargo labs replay lab2a_02_one_in_a_thousand {}", bug[0]));
     assert_eq!((report.runs, report.failed, report.seeds), (20_001, bug.len() as u64, 10_000));
-    let by_name: Vec<_> = report.scenarios.iter().map(|one| (one.name.as_str(), one.runs)).collect();
+    let by_name: Vec<_> = report.scenarios.iter().map(|entry| (entry.name.as_str(), entry.runs)).collect();
     let expected =
         [("lab2a_01_steady", 10_000), ("lab2a_02_one_in_a_thousand", 10_000), ("lab2a_03_script", 1)];
     assert_eq!(by_name, expected);
-    let rules: Vec<&str> = report.obligations.iter().map(|one| one.rule.as_str()).collect();
+    let rules: Vec<&str> = report.obligations.iter().map(|entry| entry.rule.as_str()).collect();
     let catalogue: Vec<&str> = tracecheck::rules().iter().map(|info| info.id).collect();
     assert_eq!(rules, catalogue, "rules that were never triggered are missing");
-    let traces = fs::read_dir(there.path().join("traces")).expect("traces").count();
+    let traces = fs::read_dir(folder.path().join("traces")).expect("traces").count();
     assert_eq!(traces, 1, "not exactly the first failing run has a trace");
 }
 
 fn failures_are_grouped_and_shrunk() {
-    let there = directory();
+    let folder = directory();
     let arguments = ["stress", "lab2c", "lab2a_01", "--seeds", "60"];
-    let (code, _, said) = run(&arguments, there.path());
-    assert_eq!(code, Some(1), "{said}");
-    let report: stress::Report = read(there.path());
+    let (code, _, stderr) = run(&arguments, folder.path());
+    assert_eq!(code, Some(1), "{stderr}");
+    let report: stress::Report = read(folder.path());
     assert_eq!((report.runs, report.failed, report.not_judged), (180, 50, 0));
     let [rule, expectation] = &report.groups[..] else {
         panic!("not exactly two causes: {:?}", report.groups)
     };
     let odd: Vec<u64> = (0..60).filter(|seed| seed % 2 == 1).collect();
-    let third: Vec<u64> = (0..60).filter(|seed| seed % 3 == 0).collect();
+    let multiples_of_3: Vec<u64> = (0..60).filter(|seed| seed % 3 == 0).collect();
     assert_eq!((rule.cause.as_str(), &rule.seeds["lab2c_01_troubled"]), ("E1", &odd));
     assert_eq!(rule.replay(), format!("cargo labs replay lab2c_01_troubled {}", rule.seed));
-    assert_eq!((expectation.runs, &expectation.seeds["lab2c_02_expects_trouble"]), (20, &third));
+    assert_eq!((expectation.runs, &expectation.seeds["lab2c_02_expects_trouble"]), (20, &multiples_of_3));
     let faults = [rule, expectation].map(|group| {
         let shrunk = group.shrunk.as_ref().expect("the run was shrunk");
         (shrunk.before.faults, shrunk.after.faults)
     });
     assert_eq!(faults, [(14, 2), (6, 1)]);
-    let file = there.path().join("shrunk").join(format!("lab2c_01_troubled-{}.toml", rule.seed));
+    let file = folder.path().join("shrunk").join(format!("lab2c_01_troubled-{}.toml", rule.seed));
     assert_eq!(labs::shrink::Schedule::read(&file).expect("a schedule").cause, "E1");
-    let (_, _, said) = run(&[&arguments[..], &["--no-shrink"]].concat(), there.path());
-    assert!(said.starts_with("All 180 runs are already done."), "{said}");
-    assert!(read::<stress::Report>(there.path()).groups.iter().all(|group| group.shrunk.is_none()));
-    let (code, out, _) = run(&["stress", "lab2a_01", "--seeds", "20", "--fresh"], there.path());
+    let (_, _, stderr) = run(&[&arguments[..], &["--no-shrink"]].concat(), folder.path());
+    assert!(stderr.starts_with("All 180 runs are already done."), "{stderr}");
+    assert!(read::<stress::Report>(folder.path()).groups.iter().all(|group| group.shrunk.is_none()));
+    let (code, stdout, _) = run(&["stress", "lab2a_01", "--seeds", "20", "--fresh"], folder.path());
     assert_eq!(code, Some(0));
-    assert!(out.starts_with("20 runs of 1 scenario (seeds 0 to 19): all passed.\n"), "{out}");
+    assert!(stdout.starts_with("20 runs of 1 scenario (seeds 0 to 19): all passed.\n"), "{stdout}");
     assert!(!file.exists(), "--fresh did not delete the results of the earlier stress");
 }
 
 fn a_killed_command_can_be_resumed() {
-    let (killed, whole) = (directory(), directory());
+    let killed = directory();
+    let uninterrupted = directory();
     let progress = killed.path().join("progress.jsonl");
     let mut command = command(&["soak", "lab2a", "--dir", path_text(killed.path())]);
     let mut running = command.stderr(Stdio::null()).spawn().expect("the command starts");
@@ -119,29 +121,30 @@ fn a_killed_command_can_be_resumed() {
     let mut torn = fs::read(&progress).expect("progress");
     torn.extend(b"{\"scenario\":\"lab2a_01_ste");
     fs::write(&progress, torn).expect("it can be written");
-    let (code, _, said) = run(&["soak", "lab2a"], killed.path());
-    assert!(code == Some(1) && said.starts_with("Resuming after "), "{said}");
-    run(&["soak", "lab2a"], whole.path());
-    assert_eq!(soak_report(killed.path()), soak_report(whole.path()));
+    let (code, _, stderr) = run(&["soak", "lab2a"], killed.path());
+    assert!(code == Some(1) && stderr.starts_with("Resuming after "), "{stderr}");
+    run(&["soak", "lab2a"], uninterrupted.path());
+    assert_eq!(soak_report(killed.path()), soak_report(uninterrupted.path()));
     assert_eq!(soak_report(killed.path()).failures[0].failures.seeds, seeds_with_bug());
     // Running `stress` on the same programs reuses the saved runs.
-    let (code, _, said) = run(&["stress", "lab2a", "--seeds", "10000"], killed.path());
-    assert!(code == Some(1) && said.starts_with("All 20,001 runs are already done."), "{said}");
+    let (code, _, stderr) = run(&["stress", "lab2a", "--seeds", "10000"], killed.path());
+    assert!(code == Some(1) && stderr.starts_with("All 20,001 runs are already done."), "{stderr}");
 }
 
 fn the_number_of_seeds_can_change() {
-    let (grown, whole) = (directory(), directory());
-    let (code, _, said) = run(&["soak", "lab2a", "lab2b", "--seeds", "60"], grown.path());
-    assert_eq!(code, Some(0), "{said}");
-    let (code, _, said) = run(&["soak", "lab2a", "--seeds", "400"], grown.path());
-    assert!(code == Some(1) && said.starts_with("Resuming after 121 of 801 runs."), "{said}");
-    run(&["soak", "lab2a", "--seeds", "400"], whole.path());
-    assert_eq!(soak_report(grown.path()), soak_report(whole.path()));
-    let (code, _, said) = run(&["soak", "lab2a", "--seeds", "100"], grown.path());
-    assert!(code == Some(1) && said.starts_with("All 201 runs are already done."), "{said}");
-    assert_eq!(soak_report(grown.path()), soak_report(whole.path()));
-    let (code, _, said) = run(&["soak", "lab2a", "--seeds", "100", "--fresh"], grown.path());
-    assert!(code == Some(0) && said.starts_with("Starting 201 runs. "), "{said}");
+    let grown = directory();
+    let uninterrupted = directory();
+    let (code, _, stderr) = run(&["soak", "lab2a", "lab2b", "--seeds", "60"], grown.path());
+    assert_eq!(code, Some(0), "{stderr}");
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "400"], grown.path());
+    assert!(code == Some(1) && stderr.starts_with("Resuming after 121 of 801 runs."), "{stderr}");
+    run(&["soak", "lab2a", "--seeds", "400"], uninterrupted.path());
+    assert_eq!(soak_report(grown.path()), soak_report(uninterrupted.path()));
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100"], grown.path());
+    assert!(code == Some(1) && stderr.starts_with("All 201 runs are already done."), "{stderr}");
+    assert_eq!(soak_report(grown.path()), soak_report(uninterrupted.path()));
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100", "--fresh"], grown.path());
+    assert!(code == Some(0) && stderr.starts_with("Starting 201 runs. "), "{stderr}");
     assert_eq!(soak_report(grown.path()).runs, 201);
 }
 
@@ -151,11 +154,11 @@ fn first_overlong_line(text: &str) -> Option<&str> {
 }
 
 fn soak_prints_its_report() {
-    let there = directory();
-    let (_, out, said) = run(&["soak", "lab2a_02", "lab2a_03", "--seeds", "4000"], there.path());
-    assert!(said.contains("\nlab2a_02_one_in_a_thousand, seed 171, failed: E1\n"), "{said}");
-    assert_eq!(first_overlong_line(&out), None);
-    let masked = out.lines().map(|line| match line.split_whitespace().next() {
+    let folder = directory();
+    let (_, stdout, stderr) = run(&["soak", "lab2a_02", "lab2a_03", "--seeds", "4000"], folder.path());
+    assert!(stderr.contains("\nlab2a_02_one_in_a_thousand, seed 171, failed: E1\n"), "{stderr}");
+    assert_eq!(first_overlong_line(&stdout), None);
+    let masked = stdout.lines().map(|line| match line.split_whitespace().next() {
         Some(word @ ("took" | "build" | "report")) => format!("  {word}"),
         _ => line.to_owned(),
     });
@@ -181,17 +184,17 @@ fn soak_prints_its_report() {
 }
 
 fn stress_prints_its_report() {
-    let there = directory();
-    let (_, out, _) =
-        run(&["stress", "lab2c_01", "lab2a_03", "--seeds", "20", "--from", "100"], there.path());
-    assert_eq!(first_overlong_line(&out), None);
-    let begin = "21 runs of 2 scenarios (seeds 100 to 119): 10 FAILED (1 cause).
+    let folder = directory();
+    let (_, stdout, _) =
+        run(&["stress", "lab2c_01", "lab2a_03", "--seeds", "20", "--from", "100"], folder.path());
+    assert_eq!(first_overlong_line(&stdout), None);
+    let prefix = "21 runs of 2 scenarios (seeds 100 to 119): 10 FAILED (1 cause).
 
 1  E1: 10 runs of lab2c_01_troubled
   happened    s1 became a candidate in term 1, which was not a new term for
               it.
 ";
-    assert!(out.starts_with(begin), "{out}");
+    assert!(stdout.starts_with(prefix), "{stdout}");
     for line in [
         "  seeds       101, 103, 105, 107, 109, 111, 113, 115, …",
         "faults 14 → 2",
@@ -201,65 +204,69 @@ fn stress_prints_its_report() {
         "              c1, c3, c4 do nothing\n",
         "  whole       cargo labs replay lab2c_01_troubled 101\n",
     ] {
-        assert!(out.contains(line), "{line}: {out}");
+        assert!(stdout.contains(line), "{line}: {stdout}");
     }
-    assert!(out.lines().count() <= 24, "{out}");
+    assert!(stdout.lines().count() <= 24, "{stdout}");
 }
 
 /// A crash ends `soak`. `stress` counts it as a run that could not be judged, and continues.
 fn a_crash_is_reported_with_its_seed() {
-    let there = directory();
-    let (code, _, said) = run(&["soak", "lab2b", "--seeds", "200", "--jobs", "3"], there.path());
-    let sentence = "error: the test program crashed (exit status: 3) in lab2b_01_dies with seed 77. ";
-    assert!(code == Some(1) && said.contains(sentence), "{said}");
-    assert!(said.contains(" `cargo labs replay lab2b_01_dies 77`\n"), "{said}");
-    let (code, out, said) = run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], there.path());
-    assert!(code == Some(1) && said.starts_with("Resuming after 77 of 100 runs."), "{said}");
-    let report: stress::Report = read(there.path());
+    let folder = directory();
+    let (code, _, stderr) = run(&["soak", "lab2b", "--seeds", "200", "--jobs", "3"], folder.path());
+    let expected = "error: the test program crashed (exit status: 3) in lab2b_01_dies with seed 77. ";
+    assert!(code == Some(1) && stderr.contains(expected), "{stderr}");
+    assert!(stderr.contains(" `cargo labs replay lab2b_01_dies 77`\n"), "{stderr}");
+    let (code, stdout, stderr) = run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], folder.path());
+    assert!(code == Some(1) && stderr.starts_with("Resuming after 77 of 100 runs."), "{stderr}");
+    let report: stress::Report = read(folder.path());
     assert_eq!((report.runs, report.failed, report.not_judged), (100, 0, 1));
     assert_eq!(report.groups[0].seeds["lab2b_01_dies"], [77]);
-    let begin = "100 runs of 1 scenario (seeds 0 to 99): none failed; 1 COULD NOT BE JUDGED.\n";
-    assert!(out.starts_with(begin), "{out}");
-    assert!(out.contains("\n1  not judged: the test program crashed: 1 run of lab2b_01_dies\n"), "{out}");
-    assert!(out.contains("  replay      cargo labs replay lab2b_01_dies 77\n"), "{out}");
+    let prefix = "100 runs of 1 scenario (seeds 0 to 99): none failed; 1 COULD NOT BE JUDGED.\n";
+    assert!(stdout.starts_with(prefix), "{stdout}");
+    assert!(
+        stdout.contains("\n1  not judged: the test program crashed: 1 run of lab2b_01_dies\n"),
+        "{stdout}"
+    );
+    assert!(stdout.contains("  replay      cargo labs replay lab2b_01_dies 77\n"), "{stdout}");
 }
 
 fn mismatched_progress_is_rejected() {
-    let there = directory();
-    let progress = there.path().join("progress.jsonl");
-    let refused = |arguments: &[&str], sentence: &str| {
+    let folder = directory();
+    let progress = folder.path().join("progress.jsonl");
+    let assert_rejected = |arguments: &[&str], expected: &str| {
         let before = fs::read(&progress).expect("progress");
-        let (code, _, said) = run(&[&["soak", "lab2a", "--seeds", "20"], arguments].concat(), there.path());
-        assert!(code == Some(2) && said.contains(sentence) && said.lines().count() == 1, "{said}");
+        let (code, _, stderr) =
+            run(&[&["soak", "lab2a", "--seeds", "20"], arguments].concat(), folder.path());
+        assert!(code == Some(2) && stderr.contains(expected) && stderr.lines().count() == 1, "{stderr}");
         assert_eq!(fs::read(&progress).expect("progress"), before, "the saved progress was changed");
     };
     let other_build = Identity::new("another".to_owned(), 0);
-    let open = Progress::open(there.path(), other_build, false).expect("a new directory");
-    refused(&[], " is in use by another `soak` or `stress` command: wait ");
+    let open = Progress::open(folder.path(), other_build, false).expect("a new directory");
+    assert_rejected(&[], " is in use by another `soak` or `stress` command: wait ");
     drop(open);
-    refused(&[], "belongs to a different build: choose another directory with --dir, or discard");
-    let (code, _, said) = run(&["soak", "lab2a", "--seeds", "20", "--fresh"], there.path());
-    assert_eq!(code, Some(0), "{said}");
-    refused(&["--from", "7"], "starts with seed 0, not 7: choose another");
-    let good = fs::read_to_string(&progress).expect("progress");
-    let piece = good.lines().nth(1).expect("a piece");
-    let twice = good.replacen(piece, &[piece, piece].join("\n"), 1);
-    let broken = good.replacen(piece, &piece[..piece.len() / 2], 1);
+    assert_rejected(&[], "belongs to a different build: choose another directory with --dir, or discard");
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "20", "--fresh"], folder.path());
+    assert_eq!(code, Some(0), "{stderr}");
+    assert_rejected(&["--from", "7"], "starts with seed 0, not 7: choose another");
+    let original = fs::read_to_string(&progress).expect("progress");
+    let batch = original.lines().nth(1).expect("a piece");
+    let twice = original.replacen(batch, &[batch, batch].join("\n"), 1);
+    let broken = original.replacen(batch, &batch[..batch.len() / 2], 1);
     for (text, number) in [(twice, 3), (broken, 2)] {
         fs::write(&progress, text).expect("it can be written");
-        refused(&[], &format!("error: line {number} of "));
+        assert_rejected(&[], &format!("error: line {number} of "));
     }
     // The first line as written by an older version.
-    fs::write(&progress, good.replacen("\"version\":2", "\"soak\":1", 1)).expect("it can be written");
-    refused(
+    fs::write(&progress, original.replacen("\"version\":2", "\"soak\":1", 1)).expect("it can be written");
+    assert_rejected(
         &[],
         "was written by another version of raftlab: choose another directory with --dir, or discard the progress with --fresh",
     );
 }
 
 fn usage_errors_are_one_sentence() {
-    let there = directory();
-    let path = |name: &str| there.path().join(name);
+    let folder = directory();
+    let path = |name: &str| folder.path().join(name);
     fs::write(path("file"), "").expect("a file");
     fs::create_dir(path("photos")).expect("a directory");
     fs::write(path("photos").join("cat.jpg"), "").expect("a file");
@@ -277,19 +284,18 @@ fn usage_errors_are_one_sentence() {
         ),
         (&["stress"], "new", "<TEST>"),
     ];
-    for (arguments, directory, sentence) in cases {
-        let (code, _, said) = run(arguments, &path(directory));
-        assert!(code == Some(2) && said.contains(sentence), "{arguments:?}: {said}");
+    for (arguments, directory, expected) in cases {
+        let (code, _, stderr) = run(arguments, &path(directory));
+        assert!(code == Some(2) && stderr.contains(expected), "{arguments:?}: {stderr}");
     }
     assert!(path("photos").join("cat.jpg").exists());
-    for (program, sentence) in [
+    for (program, expected) in [
         ("gone", "gone: --binary expects the path to a compiled test program\n"),
         ("file", "file is not a test program with scenarios: cannot start the test program "),
     ] {
         let mut labs = std::process::Command::new(env!("CARGO_BIN_EXE_labs"));
-        let out = labs.args(["soak", "--binary", program]).current_dir(there.path()).output();
-        let out = out.expect("it starts");
-        let said = String::from_utf8_lossy(&out.stderr);
-        assert!(out.status.code() == Some(2) && said.contains(sentence), "{said}");
+        let (code, _, stderr) =
+            crate::output_of(labs.args(["soak", "--binary", program]).current_dir(folder.path()));
+        assert!(code == Some(2) && stderr.contains(expected), "{stderr}");
     }
 }

@@ -1,13 +1,14 @@
 //! The generated suite's scenarios: elections in a single-server cluster. Some of the scenarios fail.
 
 use scenario::{Ending, Run, Scenario};
-use tracecheck_schema::{Durability, Event, Header, Record, Role, RunId, SCHEMA, Server, Stamp, State, Term};
+use tracecheck_schema::{Event, Record, Role, Server, Stamp, State, Term};
 
 const S1: Server = Server(1);
 
 fn scenario(name: &'static str, seeded: bool, run: fn(u64) -> Run) -> Scenario {
-    let (sentence, source) = ("A single server elects itself.", "§5.2");
-    Scenario { name, part: "lab2a", sentence, source, points: 10, rules: &[], seeded, run }
+    let expected = "A single server elects itself.";
+    let source = "§5.2";
+    Scenario { name, part: "lab2a", sentence: expected, source, points: 10, rules: &[], seeded, run }
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
@@ -30,8 +31,8 @@ pub(crate) fn has_bug(seed: u64) -> bool {
 
 /// The bug: the server starts the same term twice.
 fn one_in_a_thousand(seed: u64) -> Run {
-    let second = if has_bug(seed) { 1 } else { 2 };
-    elected("one_in_a_thousand", seed, second)
+    let second_term = if has_bug(seed) { 1 } else { 2 };
+    elected("one_in_a_thousand", seed, second_term)
 }
 
 fn dies(seed: u64) -> Run {
@@ -42,17 +43,9 @@ fn dies(seed: u64) -> Run {
     elected("dies", seed, 2)
 }
 
-/// Runs a server s1 that starts term 1 and then, if it differs, term `second`.
-fn elected(name: &str, seed: u64, second: Term) -> Run {
-    let header = Header {
-        schema: SCHEMA,
-        run: RunId { name: name.to_owned(), seed },
-        kit: "0.1.0".to_owned(),
-        servers: vec![S1],
-        voters: vec![S1],
-        scripted: vec![],
-        durability: Durability::Assumed,
-    };
+/// Runs a server s1 that starts term 1 and then, if it differs, term `second_term`.
+fn elected(name: &str, seed: u64, second_term: Term) -> Run {
+    let header = crate::troubled::setting(name, seed, &[S1]).header;
     let state = |term, role| {
         let voted_for = (term > 0).then_some(S1);
         State { term, role, voted_for, leader_id: None, commit_index: 0, last_index: 0, last_term: 0 }
@@ -64,7 +57,7 @@ fn elected(name: &str, seed: u64, second: Term) -> Run {
         (Event::Proposal { server_id: S1, term: 1 }, candidate(1)),
     ];
     if name != "steady" {
-        steps.push((Event::Proposal { server_id: S1, term: second }, candidate(second)));
+        steps.push((Event::Proposal { server_id: S1, term: second_term }, candidate(second_term)));
     }
     let records = steps.into_iter().zip(1..).map(|((event, state), seq)| {
         let at = Stamp { node: S1.into(), inc: 1, seq };

@@ -64,38 +64,42 @@ fn workspace() -> TempDir {
 
 fn labs(arguments: &[&str], root: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
-    let me = std::env::current_exe().expect("a running program has a path");
+    let executable = std::env::current_exe().expect("a running program has a path");
     command.args(arguments).current_dir(root).env("CARGO", root.join("cargo"));
-    command.env("FAKE_ROOT", root).env("FAKE_PROGRAM", me).env("RAFTLAB_SUITE", "all");
+    command.env("FAKE_ROOT", root).env("FAKE_PROGRAM", executable).env("RAFTLAB_SUITE", "all");
     command.env("RAFTLAB_TRACE_DIR", root.join("traces")).stdin(Stdio::null());
     command
 }
 
 /// A running `cargo labs watch`, and the lines that it prints.
-struct Watch(Child, Receiver<String>);
+struct Watch {
+    child: Child,
+    lines: Receiver<String>,
+}
 
 impl Watch {
     fn start(root: &Path, suite: &str) -> Watch {
-        let mut child = labs(&["watch", "lab2a"], root)
-            .env("RAFTLAB_SUITE", suite)
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the command starts");
+        let mut command = labs(&["watch", "lab2a"], root);
+        command.env("RAFTLAB_SUITE", suite).stdout(Stdio::piped());
+        let mut child = command.spawn().expect("the command starts");
         let (sender, lines) = mpsc::channel();
-        let out = BufReader::new(child.stdout.take().expect("a pipe"));
-        std::thread::spawn(move || out.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        Watch(child, lines)
+        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
+        std::thread::spawn(move || {
+            stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+        });
+        Watch { child, lines }
     }
 
     /// Returns the output up to the first line that starts with `prefix`.
     fn until(&self, prefix: &str) -> String {
-        let mut said = String::new();
+        let mut output = String::new();
         loop {
-            let line = self.1.recv_timeout(TIMEOUT);
-            let line = line.unwrap_or_else(|why| panic!("no line starts with `{prefix}` ({why}):\n{said}"));
-            said.push_str(&format!("{line}\n"));
+            let line = self.lines.recv_timeout(TIMEOUT);
+            let line =
+                line.unwrap_or_else(|error| panic!("no line starts with `{prefix}` ({error}):\n{output}"));
+            output.push_str(&format!("{line}\n"));
             if line.starts_with(prefix) {
-                return said;
+                return output;
             }
         }
     }
@@ -104,62 +108,51 @@ impl Watch {
 impl Drop for Watch {
     fn drop(&mut self) {
         // The command never exits on its own.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
 fn a_save_triggers_a_build_and_a_run() {
-    let there = workspace();
-    let watch = Watch::start(there.path(), "all");
-    let said = watch.until("The code does not compile");
-    assert!(said.starts_with("Watching lab2a.") && said.contains("\nerror: it is broken\n"), "{said}");
-    fs::write(there.path().join("src/a.rs"), "fn vote() {}\n").expect("a file");
-    let said = watch.until("  cargo labs progress");
-    assert!(said.contains("\nSaved: src/a.rs\n\nlab2a: 3 of 3 tests pass.\n"), "{said}");
+    let folder = workspace();
+    let watch = Watch::start(folder.path(), "all");
+    let output = watch.until("The code does not compile");
+    assert!(output.starts_with("Watching lab2a.") && output.contains("\nerror: it is broken\n"), "{output}");
+    fs::write(folder.path().join("src/a.rs"), "fn vote() {}\n").expect("a file");
+    let output = watch.until("  cargo labs progress");
+    assert!(output.contains("\nSaved: src/a.rs\n\nlab2a: 3 of 3 tests pass.\n"), "{output}");
     // A save without a relevant change also triggers a run.
-    fs::write(there.path().join("src/a.rs"), "fn vote() {} // written\n").expect("a file");
-    let said = watch.until("  cargo labs progress");
+    fs::write(folder.path().join("src/a.rs"), "fn vote() {} // written\n").expect("a file");
+    let output = watch.until("  cargo labs progress");
     assert!(
-        said.contains("\nNo change: the same tests pass and fail as before.\nlab2a: 3 of 3 tests pass.\n"),
-        "{said}"
+        output.contains("\nNo change: the same tests pass and fail as before.\nlab2a: 3 of 3 tests pass.\n"),
+        "{output}"
     );
 }
 
 fn a_save_aborts_the_current_run() {
-    let there = workspace();
-    fs::write(there.path().join("src/a.rs"), "fn vote() {}\n").expect("a file");
-    let watch = Watch::start(there.path(), "slow");
-    let begun = std::time::Instant::now();
-    while !there.path().join("started").exists() {
-        assert!(begun.elapsed() < TIMEOUT, "the run did not start");
+    let folder = workspace();
+    fs::write(folder.path().join("src/a.rs"), "fn vote() {}\n").expect("a file");
+    let watch = Watch::start(folder.path(), "slow");
+    let start = std::time::Instant::now();
+    while !folder.path().join("started").exists() {
+        assert!(start.elapsed() < TIMEOUT, "the run did not start");
         std::thread::sleep(Duration::from_millis(20));
     }
-    fs::write(there.path().join("fast"), "").expect("a file");
-    fs::write(there.path().join("src/a.rs"), "fn vote() {} // again\n").expect("a file");
-    let said = watch.until("  cargo labs progress");
-    assert!(said.contains("\nSaved: src/a.rs\n\nlab2a: 1 of 1 tests pass.\n"), "{said}");
+    fs::write(folder.path().join("fast"), "").expect("a file");
+    fs::write(folder.path().join("src/a.rs"), "fn vote() {} // again\n").expect("a file");
+    let output = watch.until("  cargo labs progress");
+    assert!(output.contains("\nSaved: src/a.rs\n\nlab2a: 1 of 1 tests pass.\n"), "{output}");
 }
 
 fn results_are_saved() {
-    let there = workspace();
-    let progress = |arguments: &[&str]| {
-        let out =
-            labs(&[&["progress"], arguments].concat(), there.path()).output().expect("the command starts");
-        String::from_utf8_lossy(&out.stdout).into_owned()
-    };
-    let said = progress(&[]);
-    assert!(said.contains("\nlab2a              0 of 1             0 of 0"), "{said}");
-    assert!(said.ends_with("\nNext: write vote in src/a.rs, line 2.\n  cargo labs hint\n"), "{said}");
-    fs::write(there.path().join("src/a.rs"), "// region lab2a: vote\nfn vote() {}\n").expect("a file");
-    assert!(
-        labs(&["run", "lab2a", "--no-plant"], there.path())
-            .output()
-            .expect("the command starts")
-            .status
-            .success()
-    );
-    let kept = scenario::last_result::LastResult::load_all(&there.path().join("traces"));
-    assert_eq!(kept.len(), 3);
-    assert!(kept.values().all(|last| last.failed.is_none() && last.built_ms > 0));
+    let folder = workspace();
+    let (_, output, _) = crate::output_of(&mut labs(&["progress"], folder.path()));
+    assert!(output.contains("\nlab2a              0 of 1             0 of 0"), "{output}");
+    assert!(output.ends_with("\nNext: write vote in src/a.rs, line 2.\n  cargo labs hint\n"), "{output}");
+    fs::write(folder.path().join("src/a.rs"), "// region lab2a: vote\nfn vote() {}\n").expect("a file");
+    assert_eq!(crate::output_of(&mut labs(&["run", "lab2a", "--no-plant"], folder.path())).0, Some(0));
+    let results = scenario::last_result::LastResult::load_all(&folder.path().join("traces"));
+    assert_eq!(results.len(), 3);
+    assert!(results.values().all(|last| last.failed.is_none() && last.built_ms > 0));
 }

@@ -40,27 +40,24 @@ fn a_stub_is_found_in_code_that_does_not_compile() {
 
 /// Returns a part that has `functions` functions, the first `written` of them implemented, and the given test results.
 fn part(lab: &str, written: usize, functions: usize, results: &[Outcome]) -> PartProgress {
-    let function = |n| Function { name: format!("{lab}_f{n}"), place: None, written: n < written };
-    let test = |(n, result): (usize, &Outcome)| Test {
-        name: format!("{lab}_0{n}_test"),
+    let function =
+        |index| Function { name: format!("{lab}_f{index}"), location: None, written: index < written };
+    let test = |(index, result): (usize, &Outcome)| Test {
+        name: format!("{lab}_0{index}_test"),
         sentence: None,
         points: Some(5),
         result: *result,
         edited: *result != Outcome::Unknown,
     };
     let tests = results.iter().enumerate().map(test).collect();
-    PartProgress {
-        lab: lab.to_owned(),
-        is_provided: false,
-        functions: (0..functions).map(function).collect(),
-        tests,
-    }
+    let functions = (0..functions).map(function).collect();
+    PartProgress { lab: lab.to_owned(), is_provided: false, functions, tests }
 }
 
 fn next(parts: &[PartProgress]) -> String {
     match (Course { parts: parts.to_vec() }).next() {
         NextTask::Write(_, function) => format!("write {}", function.name),
-        NextTask::Fix(_, test) => format!("mend {}", test.name),
+        NextTask::Fix(_, test) => format!("fix {}", test.name),
         NextTask::Run(part) => format!("run {}", part.lab),
         NextTask::Done => "done".to_owned(),
     }
@@ -85,12 +82,12 @@ fn the_next_task_follows_the_students_progress() {
     let done = |lab| part(lab, 3, 3, &[Passed, Passed]);
     assert_eq!(next(&[fresh("lab1"), fresh("lab2a")]), "write lab1_f0");
     // A student who starts with lab 2 continues there.
-    let under_way = part("lab2a", 1, 3, &[Failed(0), Unknown]);
-    assert_eq!(next(&[fresh("lab1"), under_way, fresh("lab2b")]), "write lab2a_f1");
+    let in_progress = part("lab2a", 1, 3, &[Failed(0), Unknown]);
+    assert_eq!(next(&[fresh("lab1"), in_progress, fresh("lab2b")]), "write lab2a_f1");
     assert_eq!(next(&[fresh("lab1"), done("lab2a"), fresh("lab2b")]), "write lab2b_f0");
     assert_eq!(next(&[fresh("lab1"), done("lab2a")]), "write lab1_f0");
     let failing = part("lab2a", 3, 3, &[Passed, Failed(4)]);
-    assert_eq!(next(&[done("lab1"), failing, fresh("lab2b")]), "mend lab2a_01_test");
+    assert_eq!(next(&[done("lab1"), failing, fresh("lab2b")]), "fix lab2a_01_test");
     let half_run = part("lab2a", 3, 3, &[Passed, Unknown]);
     assert_eq!(next(&[half_run, fresh("lab2b")]), "run lab2a");
     // A part that was handed out with its solution does not have to be run first.
@@ -109,7 +106,7 @@ fn the_progress_report_is_rendered() {
     use Outcome::{Failed, Passed, Unknown};
     let parts =
         vec![part("lab1", 7, 7, &[Passed, Passed]), part("lab2a", 2, 4, &[Passed, Failed(3), Unknown])];
-    let said = render(&Course { parts });
+    let report = render(&Course { parts });
     let expected = "\
 part    functions written       tests passed        points
 lab1               7 of 7             2 of 2      10 of 10
@@ -128,14 +125,14 @@ You are working on lab2a:
 Next: write lab2a_f2 for lab2a.
   cargo labs hint
 ";
-    assert_eq!(said, expected);
+    assert_eq!(report, expected);
 }
 
 #[test]
 fn unknown_points_are_reported_as_unknown() {
     let mut unbuilt = part("lab1", 0, 1, &[Outcome::Unknown]);
     unbuilt.tests[0].points = None;
-    let said = render(&Course { parts: vec![unbuilt] });
-    assert!(said.contains("lab1               0 of 1             0 of 1       unknown\n"), "{said}");
-    assert!(said.contains("`cargo labs run`") && !said.contains("\nall "), "{said}");
+    let report = render(&Course { parts: vec![unbuilt] });
+    assert!(report.contains("lab1               0 of 1             0 of 1       unknown\n"), "{report}");
+    assert!(report.contains("`cargo labs run`") && !report.contains("\nall "), "{report}");
 }

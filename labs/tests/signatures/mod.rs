@@ -21,19 +21,19 @@ fn missing_items(text: &str) -> Vec<String> {
 #[test]
 fn argument_names_layout_and_private_items_do_not_matter() {
     assert_eq!(missing_items(STUB), Vec::<String>::new());
-    let own = STUB
+    let edited = STUB
         .replace("from: u8, out: &mut Vec<u8>", "\n        who: u8,\n        effects: &mut Vec<u8>,\n    ")
         .replace("votes: u8", "granted: Vec<u8>, more: bool")
         .replace("fn helper(&self)", "fn other(&mut self, x: u8)")
         + "pub(crate) fn mine() {}\n";
-    assert_eq!(missing_items(&own), Vec::<String>::new());
+    assert_eq!(missing_items(&edited), Vec::<String>::new());
 }
 
 #[test]
 fn each_difference_is_reported() {
-    let gone = STUB.replace("pub(crate) async fn wait(ms: u64) {}\n", "");
-    assert_eq!(missing_items(&gone), ["`wait` is missing: `pub(crate) async fn wait(ms: u64)`"]);
-    for (from, to, told) in [
+    let without_wait = STUB.replace("pub(crate) async fn wait(ms: u64) {}\n", "");
+    assert_eq!(missing_items(&without_wait), ["`wait` is missing: `pub(crate) async fn wait(ms: u64)`"]);
+    for (from, to, expected) in [
         (
             "from: u8,",
             "from: u16,",
@@ -48,7 +48,7 @@ fn each_difference_is_reported() {
         ("term: u64", "term: u32", "`Core.term` must be declared as `pub(crate) term: u64`, but is "),
         ("Drop for", "Clone for", "`impl Drop for Core` is missing: `impl Drop for Core`"),
     ] {
-        let lacking = missing_items(&STUB.replace(from, to));
-        assert!(lacking.len() == 1 && lacking[0].starts_with(told), "{from} -> {to}: {lacking:?}");
+        let missing = missing_items(&STUB.replace(from, to));
+        assert!(missing.len() == 1 && missing[0].starts_with(expected), "{from} -> {to}: {missing:?}");
     }
 }

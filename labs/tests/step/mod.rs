@@ -37,10 +37,9 @@ impl Step {
         command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
         let mut child = command.stdout(Stdio::piped()).spawn().expect("it starts");
         let mut line = String::new();
-        BufReader::new(child.stdout.take().expect("it is piped")).read_line(&mut line).expect(
-            "it prints a \
-            line",
-        );
+        BufReader::new(child.stdout.take().expect("it is piped"))
+            .read_line(&mut line)
+            .expect("it prints a line");
         let url = line.trim().strip_prefix("Your Raft: ").expect("the first line has the address").to_owned();
         Step { child, url }
     }
@@ -59,13 +58,19 @@ fn click(browser: &mut Browser, step: &str) {
     browser.eval(PLAYED);
 }
 
+fn select_part(browser: &mut Browser, index: u32) {
+    browser.eval(&format!(
+        "(async () => {{ byId('parts').selectedIndex = {index}; await byId('parts').onchange({{ target: byId('parts') }}); }})()"
+    ));
+}
+
 pub(crate) fn an_election_can_be_played_and_explained() {
     let mut browser = Browser::start();
     let step = Step::start(&[]);
     browser.open(&step.url);
     assert_eq!(browser.text("#verdict"), "✓ every rule holds");
     // The initial configuration depends on the progress in this workspace.
-    browser.eval("(async () => { byId('parts').selectedIndex = 2; await byId('parts').onchange({ target: byId('parts') }); })()");
+    select_part(&mut browser, 2);
     click(&mut browser, "timeout s1 election");
     for peer in ["s1->s2 prevote", "s2->s1 prevote", "s1->s2 vote"] {
         if peer.ends_with(" vote") {
@@ -81,11 +86,9 @@ pub(crate) fn an_election_can_be_played_and_explained() {
     assert!(browser.text(s1).contains("leader"), "{}", browser.text(s1));
     // s1 became leader because s2 replied to its request.
     browser.press(&format!("{s1} h2 .fact"));
-    let because = browser.text("#because");
-    assert!(
-        because.contains("s1 is leader because of step") && because.contains("s2 sent Reply to RequestVote"),
-        "{because}"
-    );
+    let explanation = browser.text("#because");
+    assert!(explanation.contains("s1 is leader because of step"), "{explanation}");
+    assert!(explanation.contains("s2 sent Reply to RequestVote"), "{explanation}");
     // Goes back a step, takes another branch, and returns to the first one.
     let steps = browser.eval("session.steps.length");
     browser.key("ArrowLeft");
@@ -112,11 +115,8 @@ pub(crate) fn an_impossible_step_is_explained_and_not_added() {
     assert!(moments > 10, "the demo has {moments} moments");
     browser.eval("act('deliver s1->s2 install')");
     assert_eq!(browser.text("#verdict"), "✗ stopped");
-    assert!(
-        browser.text("#sentence").contains("No InstallSnapshot message or reply from s1 to s2"),
-        "{}",
-        browser.text("#sentence")
-    );
+    let message = browser.text("#sentence");
+    assert!(message.contains("No InstallSnapshot message or reply from s1 to s2"), "{message}");
     assert!(browser.text("#should").contains("should have sent one"), "{}", browser.text("#should"));
     browser.key("ArrowLeft");
     assert_eq!(browser.eval("session.at").as_u64(), Some(moments - 1));
@@ -135,12 +135,12 @@ pub(crate) fn a_lost_message_is_sent_again() {
     let mut browser = Browser::start();
     let step = Step::start(&[]);
     browser.open(&step.url);
-    browser.eval("(async () => { byId('parts').selectedIndex = 1; await byId('parts').onchange({ target: byId('parts') }); })()");
+    select_part(&mut browser, 1);
     for line in ["elect s1 with s3", "settle", "propose s1 a"] {
         assert_eq!(browser.eval(&format!("act('{line}')")), true);
     }
-    let known = "[aria-label^=\"s1,\"] .known";
-    assert_eq!(browser.text(known).split_whitespace().collect::<String>(), "s2s3nextIndex33matchIndex11");
+    let progress = "[aria-label^=\"s1,\"] .known";
+    assert_eq!(browser.text(progress).split_whitespace().collect::<String>(), "s2s3nextIndex33matchIndex11");
     click(&mut browser, "s1->s2 entries");
     click(&mut browser, "drop s1->s2 entries");
     assert!(browser.text("[data-key=\"to s1\"]").contains("s2 will not answer AppendEntries"));
@@ -159,7 +159,7 @@ pub(crate) fn a_lost_message_is_sent_again() {
 
 pub(crate) fn the_next_step_answers_a_question() {
     let mut browser = Browser::start();
-    let choice = |text: &str, why: &str| json!({ "text": text, "why": why });
+    let choice = |text: &str, explanation: &str| json!({ "text": text, "why": explanation });
     let question = json!({
         "head": "servers s1 s2 s3\nreal s1 s2 s3", "steps": ["timeout s1", "deliver s1->s2 prevote", "crash s1"], "t_ns": 2_000_000,
         "text": "What does s2 answer?", "choices": [choice("yes", ""), choice("<b>no</b>", "would be right if it had voted.")],
@@ -175,11 +175,9 @@ pub(crate) fn the_next_step_answers_a_question() {
     assert!(browser.text("#quiz").contains("Question 1 of 2"), "{}", browser.text("#quiz"));
     browser.press("#quiz button:nth-of-type(2)");
     browser.eval(PLAYED);
-    let said = browser.text("#quiz");
-    assert!(
-        said.contains("Incorrect. Your choice would be right if it had voted.") && said.contains("<b>no</b>"),
-        "{said}"
-    );
+    let text = browser.text("#quiz");
+    assert!(text.contains("Incorrect. Your choice would be right if it had voted."), "{text}");
+    assert!(text.contains("<b>no</b>"), "{text}");
     assert_eq!(browser.eval("session.steps.length"), 2);
     browser.press("#quiz button:last-child");
     browser.eval(PLAYED);
@@ -203,30 +201,26 @@ pub(crate) fn automatic_play_has_the_selected_faults_and_is_reproducible() {
     let mut browser = Browser::start();
     let step = Step::start(&[]);
     browser.open(&step.url);
-    let choose = |part: u32| {
-        format!(
-            "(async () => {{ byId('parts').selectedIndex = {part}; await byId('parts').onchange({{ target: byId('parts') }}); }})()"
-        )
-    };
+
     browser.eval("byId('speed').max = 1e6; byId('speed').value = 1e6");
-    browser.eval(&choose(2));
+    select_part(&mut browser, 2);
     let quiet = play(&mut browser, 60);
-    let is_harm = |line: &str| ["drop", "cut", "crash"].iter().any(|verb| line.starts_with(verb));
-    assert!(!quiet.lines().any(is_harm), "{quiet}");
+    let is_fault = |line: &str| ["drop", "cut", "crash"].iter().any(|verb| line.starts_with(verb));
+    assert!(!quiet.lines().any(is_fault), "{quiet}");
     browser.eval("for (const fault of ['losses', 'cuts', 'crashes']) byId(fault).checked = true;");
-    browser.eval(&choose(2));
+    select_part(&mut browser, 2);
     // Pausing, taking other steps and undoing them does not change the run.
     play(&mut browser, 40);
     browser.key("ArrowLeft");
     let first = play(&mut browser, 120);
-    browser.eval(&choose(2));
+    select_part(&mut browser, 2);
     assert_eq!(play(&mut browser, 120), first);
     for verb in ["drop ", "cut ", "crash "] {
         assert!(first.lines().any(|line| line.starts_with(verb)), "no step with {verb}in\n{first}");
     }
     assert_eq!(browser.text("#verdict"), "✓ every rule holds");
     // In lab 2A, servers do not have to survive a crash.
-    browser.eval(&choose(0));
+    select_part(&mut browser, 0);
     assert_eq!(browser.eval("byId('crashes').disabled"), true);
 }
 
@@ -263,15 +257,15 @@ pub(crate) fn requests_with_a_wrong_path_or_host_are_rejected() {
     let step = Step::start(&[]);
     let (address, path) =
         step.url.trim_start_matches("http://").split_once('/').expect("the URL has an address and a path");
-    let ask = |path: &str, host: &str| {
+    let status_line = |path: &str, host: &str| {
         let mut stream = TcpStream::connect(address).expect("the server accepts connections");
         write!(stream, "GET /{path} HTTP/1.1\r\nHost: {host}\r\n\r\n").expect("the server reads");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("the server replies");
-        answer.lines().next().unwrap_or_default().to_owned()
+        let mut response = String::new();
+        stream.read_to_string(&mut response).expect("the server replies");
+        response.lines().next().unwrap_or_default().to_owned()
     };
-    assert_eq!(ask(path, address), "HTTP/1.1 200 OK");
-    assert_eq!(ask("", address), "HTTP/1.1 404 Not Found");
+    assert_eq!(status_line(path, address), "HTTP/1.1 200 OK");
+    assert_eq!(status_line("", address), "HTTP/1.1 404 Not Found");
     // A foreign host name that resolves to this machine.
-    assert_eq!(ask(path, "example.org"), "HTTP/1.1 404 Not Found");
+    assert_eq!(status_line(path, "example.org"), "HTTP/1.1 404 Not Found");
 }

@@ -16,7 +16,7 @@ fn names() -> Vec<String> {
 
 #[test]
 fn misspelled_and_partial_names_are_found() {
-    let best = |asked: &str| nearest(asked, &names()).first().cloned().unwrap_or_default();
+    let best = |query: &str| nearest(query, &names()).first().cloned().unwrap_or_default();
     assert_eq!(best("lab2a_14_dead_leader"), "lab2a_14_deaf_leader");
     assert_eq!(best("lab2a_5"), "lab2a_05_old_messages");
     assert_eq!(best("agreement"), "lab2b_01_agreement");
@@ -28,17 +28,13 @@ fn misspelled_and_partial_names_are_found() {
 
 #[test]
 fn unknown_names_get_helpful_messages() {
-    assert_eq!(
-        unknown_test("deaf_leader", &names()),
-        "unknown test `deaf_leader`; did you mean lab2a_14_deaf_leader?"
-    );
-    assert_eq!(
-        unknown_prefix("zzz", &names()),
-        "no test starts with `zzz`; known labs: lab2a, lab2b and lab3a"
-    );
-    for asked in ["lab9x", "lab2", "labs", "lab9x_01"] {
-        let said = unknown_prefix(asked, &names());
-        assert!(said.ends_with("; known labs: lab2a, lab2b and lab3a"), "{said}");
+    let expected = "unknown test `deaf_leader`; did you mean lab2a_14_deaf_leader?";
+    assert_eq!(unknown_test("deaf_leader", &names()), expected);
+    let expected = "no test starts with `zzz`; known labs: lab2a, lab2b and lab3a";
+    assert_eq!(unknown_prefix("zzz", &names()), expected);
+    for query in ["lab9x", "lab2", "labs", "lab9x_01"] {
+        let message = unknown_prefix(query, &names());
+        assert!(message.ends_with("; known labs: lab2a, lab2b and lab3a"), "{message}");
     }
     assert_eq!(unknown_prefix("x", &[]), "no test starts with `x`; there are no tests");
 }

@@ -36,7 +36,7 @@ fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> 
 #[test]
 fn failures_are_shown_with_their_reports() {
     use RunVerdict::{Fail, NotReproducible, Pass};
-    let many = [
+    let rules = [
         "E1", "E2", "E3", "E4", "E6", "E8", "E10", "S1", "S2", "S3", "T1", "L1", "L3", "L5", "D1", "C1", "C2",
     ];
     let rows = [
@@ -44,7 +44,7 @@ fn failures_are_shown_with_their_reports() {
         row(
             "lab2a_05_deaf",
             &[(0, Pass), (1, Fail), (2, NotReproducible)],
-            &many,
+            &rules,
             "lab2a_05_deaf, seed 1, failed\n\n  broke\n",
         ),
         row(
@@ -83,9 +83,9 @@ not implemented: lab2a: vote: vote once (election.rs:3)
 
 #[test]
 fn long_lists_of_rules_are_wrapped() {
-    let many: Vec<String> = (1..60).step_by(2).map(|number| format!("E{number}")).collect();
-    let many: Vec<&str> = many.iter().map(String::as_str).collect();
-    let out = render_results(&[row("lab2a_17_lossy_network", &[(0, RunVerdict::Pass)], &many, "")]);
+    let rules: Vec<String> = (1..60).step_by(2).map(|number| format!("E{number}")).collect();
+    let rules: Vec<&str> = rules.iter().map(String::as_str).collect();
+    let out = render_results(&[row("lab2a_17_lossy_network", &[(0, RunVerdict::Pass)], &rules, "")]);
     assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     assert!(out.contains("E1 E3 E5") && out.contains(" E59\n"), "{out}");
     assert!(out.ends_with("\n1 run simulated 2 s and checked 30 rules.\nThe test passed.\n"), "{out}");
@@ -93,23 +93,21 @@ fn long_lists_of_rules_are_wrapped() {
 
 #[test]
 fn seeds_are_abbreviated() {
-    assert_eq!(
-        abbreviate_seeds(&[1, 2, 3, 5, 7, 8, 20, 21, 22, u64::MAX]),
-        "1–3, 5, 7, 8, 20–22, 18446744073709551615"
-    );
+    let expected = "1–3, 5, 7, 8, 20–22, 18446744073709551615";
+    assert_eq!(abbreviate_seeds(&[1, 2, 3, 5, 7, 8, 20, 21, 22, u64::MAX]), expected);
     assert_eq!(abbreviate_seeds(&[]), "");
-    let all: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed, RunVerdict::Fail)).collect();
-    let out = render_results(&[row("lab2a_05_deaf", &all, &[], "failed\n\n  broke")]);
+    let all_failed: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed, RunVerdict::Fail)).collect();
+    let out = render_results(&[row("lab2a_05_deaf", &all_failed, &[], "failed\n\n  broke")]);
     assert!(out.contains("\n  also fails with seeds 1–49\n"), "{out}");
-    let odd: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed * 2, RunVerdict::Fail)).collect();
-    let out = render_results(&[row("lab2a_05_deaf", &odd, &[], "failed\n\n  broke")]);
+    let alternating: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed * 2, RunVerdict::Fail)).collect();
+    let out = render_results(&[row("lab2a_05_deaf", &alternating, &[], "failed\n\n  broke")]);
     assert!(out.lines().all(|line| line.chars().count() <= 80) && out.contains("\n    "), "{out}");
 }
 
 #[test]
 fn rule_ids_are_abbreviated() {
-    let short = |ids: &[&str]| abbreviate_rules(ids.iter().copied());
-    assert_eq!(short(&["E10", "E2", "E1", "E3", "L1", "L2"]), "E1–E3 E10 L1 L2");
-    assert_eq!(short(&["E1", "E1", "any", "C1"]), "C1 E1 any");
-    assert_eq!(short(&[]), "");
+    let abbreviate = |ids: &[&str]| abbreviate_rules(ids.iter().copied());
+    assert_eq!(abbreviate(&["E10", "E2", "E1", "E3", "L1", "L2"]), "E1–E3 E10 L1 L2");
+    assert_eq!(abbreviate(&["E1", "E1", "any", "C1"]), "C1 E1 any");
+    assert_eq!(abbreviate(&[]), "");
 }

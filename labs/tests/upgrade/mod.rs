@@ -26,9 +26,9 @@ fn starter(list: &str, solved: &[&str], texts: &[(&str, &str)]) -> Starter {
 
 /// Returns the starter after a student has written these files.
 fn with_edits(starter: &Starter, texts: &[(&str, &str)]) -> Starter {
-    let mut here = starter.clone();
-    here.files.extend(files_of(texts));
-    here
+    let mut local = starter.clone();
+    local.files.extend(files_of(texts));
+    local
 }
 
 /// Returns the changed files and their new contents, excluding the record. Deleted files are shown as `-`.
@@ -42,10 +42,10 @@ fn changes(plan: &Plan) -> Vec<String> {
 
 pub(crate) fn upgrades_change_only_kit_files() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1"), ("gone.rs", "1")]);
-    let here = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
+    let local = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
     let new =
         starter(LIST, &[], &[("a.rs", "better stub"), ("kit.rs", "2"), ("tests.rs", "2"), ("more.rs", "1")]);
-    let planned = plan(&here, &new, &[]).expect("no solution was requested");
+    let planned = plan(&local, &new, &[]).expect("no solution was requested");
     assert_eq!(changes(&planned), ["gone.rs: -", "kit.rs: 2", "more.rs: 1", "tests.rs: 2"]);
     assert_eq!((planned.replaced, planned.edited), (vec!["tests.rs".to_owned()], vec![]));
     // The student has not edited the stub, so it is replaced by the new one.
@@ -55,52 +55,46 @@ pub(crate) fn upgrades_change_only_kit_files() {
 
 pub(crate) fn a_second_upgrade_changes_nothing() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1")]);
-    let mut here = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);
+    let mut local = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);
     let new = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "2"), ("tests.rs", "1")]);
-    let planned = plan(&here, &new, &[]).expect("no solution was requested");
+    let planned = plan(&local, &new, &[]).expect("no solution was requested");
     // The new kit did not change this file, so the student's version is kept, with a note.
-    assert_eq!(
-        (changes(&planned), planned.edited),
-        (vec!["kit.rs: 2".to_owned()], vec!["tests.rs".to_owned()])
-    );
+    assert_eq!(changes(&planned), ["kit.rs: 2"]);
+    assert_eq!(planned.edited, ["tests.rs"]);
     for (path, text) in planned.changes {
-        here.files.insert(path, text.expect("no file is deleted"));
+        local.files.insert(path, text.expect("no file is deleted"));
     }
-    let here = Starter::from_files(here.files).expect("still a valid starter");
-    let again = plan(&here, &new, &[]).expect("no solution was requested");
-    assert!(again.changes.is_empty() && again.edited == ["tests.rs"], "{again:?}");
+    let local = Starter::from_files(local.files).expect("still a valid starter");
+    let second_plan = plan(&local, &new, &[]).expect("no solution was requested");
+    assert!(second_plan.changes.is_empty() && second_plan.edited == ["tests.rs"], "{second_plan:?}");
 }
 
 pub(crate) fn solutions_replace_files_only_on_request() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("b.rs", "stub")]);
     let new = starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
-    for here in [old.clone(), with_edits(&old, &[("a.rs", "mine")])] {
-        let planned = plan(&here, &new, &[]).expect("no solution was requested");
+    for local in [old.clone(), with_edits(&old, &[("a.rs", "mine")])] {
+        let planned = plan(&local, &new, &[]).expect("no solution was requested");
         assert_eq!(changes(&planned)[0], "b.rs: better stub");
         assert_eq!((planned.solutions, planned.parts), (vec!["lab2a".to_owned()], vec!["lab2b".to_owned()]));
-        let planned = plan(&here, &new, &["lab2a".to_owned()]).expect("the solution is available");
+        let planned = plan(&local, &new, &["lab2a".to_owned()]).expect("the solution is available");
         assert!(changes(&planned).contains(&"a.rs: solution".to_owned()) && planned.taken == ["a.rs"]);
         assert!(planned.solutions.is_empty());
     }
-    let refused = |lab: &str| {
+    let error_for = |lab: &str| {
         plan(&old, &new, &[lab.to_owned()]).expect_err("the solution is not available").to_string()
     };
-    assert_eq!(
-        refused("lab2b"),
-        "the new starter does not contain the solution to lab2b; available solutions: lab2a"
-    );
-    assert_eq!(refused("lab9"), "unknown part `lab9`; known parts: lab2a, lab2b");
+    let expected = "the new starter does not contain the solution to lab2b; available solutions: lab2a";
+    assert_eq!(error_for("lab2b"), expected);
+    assert_eq!(error_for("lab9"), "unknown part `lab9`; known parts: lab2a, lab2b");
 }
 
 pub(crate) fn missing_functions_are_reported() {
     let old = starter(LIST, &[], &[("a.rs", "pub fn vote() {}")]);
-    let here = with_edits(&old, &[("a.rs", "pub fn vote() { mine() }")]);
+    let local = with_edits(&old, &[("a.rs", "pub fn vote() { mine() }")]);
     let new = starter(LIST, &[], &[("a.rs", "pub fn vote(term: u64) {}")]);
-    let planned = plan(&here, &new, &[]).expect("no solution was requested");
-    assert_eq!(
-        planned.missing_items["a.rs"],
-        ["`vote` must be declared as `pub fn vote(term: u64)`, but is `pub fn vote()`"]
-    );
+    let planned = plan(&local, &new, &[]).expect("no solution was requested");
+    let expected = ["`vote` must be declared as `pub fn vote(term: u64)`, but is `pub fn vote()`"];
+    assert_eq!(planned.missing_items["a.rs"], expected);
 }
 
 /// Returns the exit code, standard output and standard error.
@@ -123,46 +117,46 @@ fn read(directory: &Path, path: &str) -> String {
 /// Upgrades a student's single-commit repository to a newer kit that adds the next part.
 pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     testkit::program("git");
-    let place = tempfile::tempdir().expect("a directory");
-    let (mine, newer) = (place.path().join("mine"), place.path().join("newer"));
+    let parent = tempfile::tempdir().expect("a directory");
+    let student = parent.path().join("mine");
+    let newer = parent.path().join("newer");
     let old = [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("kit.rs", "1"), ("old/tests.rs", "1")];
     let new = [("Cargo.toml", "[workspace]\n"), ("a.rs", "solution"), ("b.rs", "stub"), ("kit.rs", "2")];
-    files::write(&starter(LIST, &[], &old).files, &mine).expect("files");
+    files::write(&starter(LIST, &[], &old).files, &student).expect("files");
     files::write(&starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &new).files, &newer).expect("files");
-    let git = Git::at(&mine).as_kit();
+    let git = Git::at(&student).as_kit();
     for command in [&["init", "--quiet"][..], &["add", "--all"], &["commit", "--quiet", "-m", "the starter"]]
     {
         git.run(command).expect("a repository");
     }
     let newer = newer.to_str().expect("the path is UTF-8");
 
-    write(&mine, "a.rs", "mine");
-    write(place.path(), "Cargo.toml", "[workspace]\n");
-    let (_, _, said) = labs(&mine, &["upgrade", &place.path().display().to_string()]);
-    assert!(said.ends_with("is not a starter: it has no labs/kit.toml\n"), "{said}");
+    write(&student, "a.rs", "mine");
+    write(parent.path(), "Cargo.toml", "[workspace]\n");
+    let (_, _, stderr) = labs(&student, &["upgrade", &parent.path().display().to_string()]);
+    assert!(stderr.ends_with("is not a starter: it has no labs/kit.toml\n"), "{stderr}");
 
     // Uncommitted changes are never replaced.
-    write(&mine, "kit.rs", "my own");
-    let (code, _, said) = labs(&mine, &["upgrade", newer]);
-    assert!(code == Some(2) && said.contains("uncommitted changes (kit.rs)"), "{said}");
-    assert_eq!(read(&mine, "kit.rs"), "my own");
+    write(&student, "kit.rs", "my own");
+    let (code, _, stderr) = labs(&student, &["upgrade", newer]);
+    assert!(code == Some(2) && stderr.contains("uncommitted changes (kit.rs)"), "{stderr}");
+    assert_eq!(read(&student, "kit.rs"), "my own");
 
     git.run(&["commit", "--quiet", "--all", "-m", "my work"]).expect("a commit");
-    write(&mine, "a.rs", "mine, and better");
-    let (code, said, wrong) = labs(&mine, &["upgrade", newer]);
-    assert!(code == Some(0) && wrong.is_empty(), "{said}{wrong}");
+    write(&student, "a.rs", "mine, and better");
+    let (code, stdout, stderr) = labs(&student, &["upgrade", newer]);
+    assert!(code == Some(0) && stderr.is_empty(), "{stdout}{stderr}");
     for part in ["New part lab2b: b.rs.", "git restore --source ", "The solution to lab2a is available."] {
-        assert!(said.contains(part), "{part}: {said}");
+        assert!(stdout.contains(part), "{part}: {stdout}");
     }
     assert_eq!(git.run(&["rev-list", "--count", "HEAD"]).expect("git runs"), "3");
     assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), " M a.rs");
-    assert_eq!(["a.rs", "b.rs", "kit.rs"].map(|path| read(&mine, path)), ["mine, and better", "stub", "2"]);
-    assert!(!mine.join("old").exists(), "a file that the new kit removed still exists");
+    let expected = ["mine, and better", "stub", "2"];
+    assert_eq!(["a.rs", "b.rs", "kit.rs"].map(|path| read(&student, path)), expected);
+    assert!(!student.join("old").exists(), "a file that the new kit removed still exists");
     assert_eq!(git.run(&["show", "HEAD~1:kit.rs"]).expect("git runs"), "my own");
 
-    let (code, said, _) = labs(&mine, &["upgrade", newer]);
-    assert!(
-        code == Some(0) && said.starts_with("This tree is already up to date: nothing was changed."),
-        "{said}"
-    );
+    let (code, stdout, _) = labs(&student, &["upgrade", newer]);
+    assert!(code == Some(0), "{stdout}");
+    assert!(stdout.starts_with("This tree is already up to date: nothing was changed."), "{stdout}");
 }

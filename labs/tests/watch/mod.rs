@@ -4,8 +4,8 @@ use labs::watch::{Changes, Sources, TestResult, TestResults, errors};
 use std::fs;
 use std::time::Duration;
 
-fn results(each: &[(&str, TestResult)]) -> TestResults {
-    each.iter().map(|(name, fate)| ((*name).to_owned(), fate.clone())).collect()
+fn results(pairs: &[(&str, TestResult)]) -> TestResults {
+    pairs.iter().map(|(name, result)| ((*name).to_owned(), result.clone())).collect()
 }
 
 #[test]
@@ -30,15 +30,13 @@ fn changes_between_two_runs_are_described() {
         ("g", TestResult::NotWritten),
         ("new", TestResult::Passed),
     ]);
-    let said = Changes::between(&before, &now).describe();
+    let text = Changes::between(&before, &now).describe();
     assert_eq!(
-        said,
+        text,
         "1 now fails: b\n2 now pass: a, new\n1 fails for a different reason: c\n1 gets further, but still fails: f\n"
     );
-    assert_eq!(
-        Changes::between(&now, &now).describe(),
-        "No change: the same tests pass and fail as before.\n"
-    );
+    let expected = "No change: the same tests pass and fail as before.\n";
+    assert_eq!(Changes::between(&now, &now).describe(), expected);
 }
 
 fn message(level: &str, line: u32, text: &str) -> String {
@@ -63,11 +61,11 @@ fn only_the_first_error_is_shown_in_full() {
         message("error", 7, "wrong type"),
         message("error", 0, "aborting due to 2 previous errors"),
     ];
-    let said = errors(&messages.join("\n"));
-    assert_eq!(said, "error: no such name\n in full\n\nsrc/a.rs:7: wrong type");
-    let many: Vec<String> = (1..=12).map(|line| message("error", line, "wrong")).collect();
-    let said = errors(&many.join("\n"));
-    assert!(said.ends_with("\nsrc/a.rs:9: wrong\nand 3 more errors"), "{said}");
+    let text = errors(&messages.join("\n"));
+    assert_eq!(text, "error: no such name\n in full\n\nsrc/a.rs:7: wrong type");
+    let long_list: Vec<String> = (1..=12).map(|line| message("error", line, "wrong")).collect();
+    let text = errors(&long_list.join("\n"));
+    assert!(text.ends_with("\nsrc/a.rs:9: wrong\nand 3 more errors"), "{text}");
     assert_eq!(errors(""), "");
 }
 
@@ -75,28 +73,25 @@ fn only_the_first_error_is_shown_in_full() {
 fn only_changes_to_sources_are_detected() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let root = directory.path();
-    for folder in ["src", "target/debug", ".git"] {
-        fs::create_dir_all(root.join(folder)).expect("a folder");
-    }
-    let write = |path: &str, text: &str| fs::write(root.join(path), text).expect("a file");
+    let write = |path: &str, text: &str| crate::write_file(root, path, text);
     write("src/a.rs", "one");
     write("src/b.rs", "one");
     let mut files = Sources::scan(root);
-    let look = |files: &mut Sources| {
+    let has_changed = |files: &mut Sources| {
         std::thread::sleep(Duration::from_millis(350));
         files.have_changed()
     };
-    for elsewhere in
+    for ignored in
         ["target/debug/a.rs", ".git/a.toml", "src/a.txt", "src/.a.rs.swp", "src/.#a.rs", "Cargo.lock"]
     {
-        write(elsewhere, "x");
+        write(ignored, "x");
     }
-    assert!(!look(&mut files));
+    assert!(!has_changed(&mut files));
     write("src/a.rs.new", "two, and longer");
     fs::rename(root.join("src/a.rs.new"), root.join("src/a.rs")).expect("a rename");
-    assert!(look(&mut files));
+    assert!(has_changed(&mut files));
     fs::remove_file(root.join("src/b.rs")).expect("a file");
-    let both = ["src", "a.rs"].iter().collect::<std::path::PathBuf>().display().to_string();
-    assert_eq!(files.settle(), [both.clone(), both.replace("a.rs", "b.rs")]);
-    assert!(!look(&mut files));
+    let path = ["src", "a.rs"].iter().collect::<std::path::PathBuf>().display().to_string();
+    assert_eq!(files.settle(), [path.clone(), path.replace("a.rs", "b.rs")]);
+    assert!(!has_changed(&mut files));
 }
