@@ -42,8 +42,8 @@ struct CachedBuild {
 }
 
 impl MutatedProgram {
-    /// Builds the program for a part, or reuses the cached build if the code has not changed. `max_changes` limits the number
-    /// of changes, because each one adds to the build time.
+    /// Builds the program for a part, or reuses the cached build if the code has not changed. `max_changes` limits the
+    /// number of changes, because each one adds to the build time.
     ///
     /// # Errors
     /// Returns an error if the part is unknown or the code does not compile.

@@ -22,8 +22,8 @@ impl QuestionMaker {
         self.find_in_runs(|maker, replayed, number| maker.consequence_question(replayed, number < RULE_RUNS))
     }
 
-    /// Creates a question about this run if different changes cause different failures. With `only_rules`, considers only
-    /// rule violations, not test-specific expectations.
+    /// Creates a question about this run if different changes cause different failures. With `only_rules`, considers
+    /// only rule violations, not test-specific expectations.
     fn consequence_question(
         &mut self,
         replayed: &ReplayedRun,

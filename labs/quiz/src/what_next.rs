@@ -74,7 +74,8 @@ impl QuestionMaker {
         Ok(None)
     }
 
-    /// Returns the wrong answers, best first. With `is_about_own_code`, answers produced by programs that pass all tests come first.
+    /// Returns the wrong answers, best first. With `is_about_own_code`, answers produced by programs that pass all
+    /// tests come first.
     fn wrong_answers(
         &mut self,
         replayed: &ReplayedRun,

@@ -19,8 +19,8 @@ pub(crate) fn is_any_known() -> bool {
 }
 
 /// Returns whether code that was stopped in these functions counts as an infinite loop. It does if the run had the full
-/// CPU limit (`had_full_limits`), if no looping function is known yet, or if one of these functions is already known to loop. If
-/// so, all of these functions are recorded as looping.
+/// CPU limit (`had_full_limits`), if no looping function is known yet, or if one of these functions is already known to
+/// loop. If so, all of these functions are recorded as looping.
 pub(crate) fn is_endless(functions: Vec<String>, had_full_limits: bool) -> bool {
     let mut known_functions = looping_functions();
     let is_endless = had_full_limits

@@ -175,8 +175,8 @@ fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
     pending.into_iter().take(MAX_UNANSWERED)
 }
 
-/// Returns whether this record shows an actual or attempted role change, or a log change. If the run `has_clients` clients,
-/// request progress counts instead of log changes.
+/// Returns whether this record shows an actual or attempted role change, or a log change. If the run `has_clients`
+/// clients, request progress counts instead of log changes.
 fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
     let record = &records[index];
     let mut step = records[index + 1..].iter().take_while(|next| next.t_ns == record.t_ns);

@@ -12,7 +12,8 @@ thread_local! {
     static COMMAND: RefCell<Option<String>> = RefCell::default();
 }
 
-/// Calls `action` and applies the plan to every run that it starts. Reports show `command` as the way to reproduce them.
+/// Calls `action` and applies the plan to every run that it starts. Reports show `command` as the way to reproduce
+/// them.
 pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, action: impl FnOnce() -> T) -> T {
     let before = (PLAN.replace(plan.clone()), COMMAND.replace(command.map(str::to_owned)));
     let result = action();

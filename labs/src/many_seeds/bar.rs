@@ -51,8 +51,8 @@ impl Bar {
         Bar { bar, speed, last_line: (!std::io::stderr().is_terminal()).then(Instant::now) }
     }
 
-    /// Starts a batch for this scenario, with `completed` runs completed. Resets the position, because runs from an aborted
-    /// batch are repeated.
+    /// Starts a batch for this scenario, with `completed` runs completed. Resets the position, because runs from an
+    /// aborted batch are repeated.
     pub(super) fn begin_batch(&self, scenario: &str, completed: u64) {
         self.bar.set_position(completed);
         self.bar.set_message(scenario.to_owned());

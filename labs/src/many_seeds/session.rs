@@ -303,8 +303,8 @@ impl Session {
         })
     }
 
-    /// Writes and prints the report, and deletes the copied programs. `render_text` renders the report, given the path of its
-    /// file.
+    /// Writes and prints the report, and deletes the copied programs. `render_text` renders the report, given the path
+    /// of its file.
     pub(crate) fn finish(
         self,
         json: &str,

@@ -80,8 +80,8 @@ enum Decision {
     Overwrite,
 }
 
-/// Plans the upgrade of the tree `local` to the starter `new`. For the parts in `requested`, the released solution replaces
-/// the student's files.
+/// Plans the upgrade of the tree `local` to the starter `new`. For the parts in `requested`, the released solution
+/// replaces the student's files.
 ///
 /// # Errors
 /// Returns an error if the solution of a requested part is not released.

@@ -52,7 +52,8 @@ impl Deliveries {
         self.services.insert(server, Service::default());
     }
 
-    /// Handles a command. Returns a snapshot for Raft after every `snapshot_interval` commands, or never if `snapshot_interval` is 0.
+    /// Handles a command. Returns a snapshot for Raft after every `snapshot_interval` commands, or never if
+    /// `snapshot_interval` is 0.
     pub fn deliver_command(
         &mut self,
         server: Server,

@@ -1,8 +1,8 @@
 //! Delta debugging: finds a small subset of a list that has the same effect as the whole list (Zeller and Hildebrandt,
 //! 2002).
 
-/// Returns a subset of `items` for which `still_fails` is still true, in the original order. `still_fails` must be true for the
-/// full list. If `still_fails` is deterministic, the result is 1-minimal: no single item can be removed.
+/// Returns a subset of `items` for which `still_fails` is still true, in the original order. `still_fails` must be true
+/// for the full list. If `still_fails` is deterministic, the result is 1-minimal: no single item can be removed.
 pub fn ddmin<T: Clone>(items: &[T], mut still_fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut kept = items.to_vec();
     if kept.is_empty() || still_fails(&[]) {

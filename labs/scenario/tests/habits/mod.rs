@@ -53,7 +53,8 @@ fn names(habits: Vec<suite::Habit>) -> Vec<&'static str> {
     habits.into_iter().map(|habit| habit.scenario.name).collect()
 }
 
-/// Runs the scenarios with these seeds as `cargo test` does. If `should_pass` is true, all must pass; otherwise all must fail.
+/// Runs the scenarios with these seeds as `cargo test` does. If `should_pass` is true, all must pass; otherwise all
+/// must fail.
 fn run_as_tests(arguments: &[&str], seeds: (&str, &str), should_pass: bool, traces: &Path) -> Hashes {
     let file = traces.join(format!("hashes{}{}", arguments.join(""), seeds.1));
     let path = file.display().to_string();

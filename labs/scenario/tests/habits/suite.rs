@@ -140,8 +140,8 @@ where
 fn serve(sim: &Sim, host: &Rc<dyn Host>) {
     let recorder = host.recorder().clone();
     let last = recorder.clone();
-    let result = Served::new(CALLEE.into(), Rc::new(move || last.last()), EchoServer(recorder).serve());
-    sim.serve(CALLEE.into(), SERVICE, Rc::new(result));
+    let handler = Served::new(CALLEE.into(), Rc::new(move || last.last()), EchoServer(recorder).serve());
+    sim.serve(CALLEE.into(), SERVICE, Rc::new(handler));
 }
 
 async fn work<T: Future<Output = u64>>(turn: Turn, habit: fn(Turn) -> T) {
