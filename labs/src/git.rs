@@ -2,6 +2,7 @@
 //!
 //! Never changes settings, runs hooks or prompts for input.
 
+use anyhow::{Context, anyhow, bail};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -26,20 +27,18 @@ impl Git {
     /// Sets the kit as the commit author.
     #[must_use]
     pub fn as_kit(mut self) -> Git {
-        for role in ["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"] {
-            self.environment.push((role, AUTHOR_NAME.to_owned()));
-        }
-        for role in ["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"] {
-            self.environment.push((role, AUTHOR_EMAIL.to_owned()));
-        }
+        self.environment
+            .extend(["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"].map(|name| (name, AUTHOR_NAME.into())));
+        self.environment
+            .extend(["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"].map(|name| (name, AUTHOR_EMAIL.into())));
         self
     }
 
     /// Sets the commit date, in seconds since the Unix epoch.
     #[must_use]
     pub fn with_date(mut self, seconds: u64) -> Git {
-        for role in ["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"] {
-            self.environment.push((role, format!("@{seconds} +0000")));
+        for name in ["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"] {
+            self.environment.push((name, format!("@{seconds} +0000")));
         }
         self
     }
@@ -48,7 +47,7 @@ impl Git {
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn head_commit(&self) -> Result<String, String> {
+    pub fn head_commit(&self) -> anyhow::Result<String> {
         self.run(&["describe", "--always", "--dirty", "--exclude=*"])
     }
 
@@ -56,7 +55,7 @@ impl Git {
     ///
     /// # Errors
     /// On failure, returns git's own error message, or the reason git could not be started.
-    pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
+    pub fn run(&self, arguments: &[&str]) -> anyhow::Result<String> {
         self.run_with_paths(arguments, &[])
     }
 
@@ -64,37 +63,35 @@ impl Git {
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> Result<String, String> {
+    pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> anyhow::Result<String> {
         let mut command = Command::new("git");
         command.current_dir(&self.directory).args(["-c", "core.hooksPath=.git/no-hooks"]).args(arguments);
         for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX"] {
             command.env_remove(name);
         }
-        command
-            .env("GIT_LITERAL_PATHSPECS", "1")
-            .envs(self.environment.iter().map(|(name, value)| (name, value)));
+        command.env("GIT_LITERAL_PATHSPECS", "1").envs(self.environment.clone());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(|why| match why.kind() {
-            std::io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
-            _ => format!("cannot start git: {why}"),
+        let mut child = command.spawn().map_err(|error| match error.kind() {
+            std::io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
+            _ => anyhow!("cannot start git: {error}"),
         })?;
         let input: String = paths.iter().map(|path| format!("{path}\0")).collect();
         // Git may exit before it has read all input. Its error message then gives the reason.
         let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
-        let output = child.wait_with_output().map_err(|why| format!("cannot run git: {why}"))?;
+        let output = child.wait_with_output().context("cannot run git")?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).trim_end_matches('\n').to_owned());
         }
-        let said = String::from_utf8_lossy(&output.stderr);
-        Err(format!("git {} failed: {}", arguments.first().unwrap_or(&""), said.trim()))
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("git {} failed: {}", arguments.first().unwrap_or(&""), stderr.trim())
     }
 
     /// Runs a git command that prints NUL-terminated paths.
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn paths(&self, arguments: &[&str]) -> Result<Vec<String>, String> {
-        let listed = self.run(arguments)?;
-        Ok(listed.split('\0').filter(|path| !path.is_empty()).map(str::to_owned).collect())
+    pub fn paths(&self, arguments: &[&str]) -> anyhow::Result<Vec<String>> {
+        let output = self.run(arguments)?;
+        Ok(output.split('\0').filter(|path| !path.is_empty()).map(str::to_owned).collect())
     }
 }

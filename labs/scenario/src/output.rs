@@ -3,6 +3,7 @@
 //! In machine mode, only this module writes to standard output. Anything else written there, for example by student
 //! code, is redirected to standard error so that it cannot be mistaken for a result.
 
+use anyhow::Context;
 use serde::Serialize;
 use std::cell::Cell;
 use std::fs::File;
@@ -26,17 +27,17 @@ pub(crate) fn reserve_stdout() {
     #[cfg(unix)]
     {
         use std::os::fd::AsFd;
-        if let Ok(own) = io::stdout().as_fd().try_clone_to_owned() {
-            let _ = RESULTS.set(File::from(own));
+        if let Ok(descriptor) = io::stdout().as_fd().try_clone_to_owned() {
+            let _ = RESULTS.set(File::from(descriptor));
             labrpc_interpose::divert_output();
         }
     }
 }
 
-/// Prints a JSON object on one line. Returns an error message on failure.
-pub(crate) fn print(line: &impl Serialize) -> Result<(), String> {
-    let text = serde_json::to_string(line).map_err(|why| why.to_string())?;
-    write_line(&text).map_err(|why| format!("cannot write the results: {why}"))
+/// Prints a JSON object on one line.
+pub(crate) fn print(line: &impl Serialize) -> anyhow::Result<()> {
+    let text = serde_json::to_string(line)?;
+    write_line(&text).context("cannot write the results")
 }
 
 /// Prints one line immediately.
@@ -57,8 +58,8 @@ pub(crate) fn show_prints() {
 }
 
 /// Sets whether this thread is repeating a run.
-pub(crate) fn set_repeating(repeats: bool) {
-    IS_REPEATED.set(repeats);
+pub(crate) fn set_repeating(is_repeating: bool) {
+    IS_REPEATED.set(is_repeating);
 }
 
 pub(crate) fn is_repeating() -> bool {
@@ -66,12 +67,13 @@ pub(crate) fn is_repeating() -> bool {
 }
 
 /// Forwards a printed line to the supervisor, and echoes it if echoing is enabled.
-pub(crate) fn show(header: &Header, t_ns: u64, by: Node, line: &str) {
+pub(crate) fn show(header: &Header, t_ns: u64, node: Node, line: &str) {
     if is_repeating() {
         return;
     }
-    let (run, seconds) = (&header.run, t_ns as f64 / 1e9);
-    let line = format!("{} {}, {by} at {seconds:.4} s: {line}", run.name, run.seed);
+    let run = &header.run;
+    let seconds = t_ns as f64 / 1e9;
+    let line = format!("{} {}, {node} at {seconds:.4} s: {line}", run.name, run.seed);
     if SHOW_PRINTS.load(Ordering::Relaxed) {
         // If standard output is closed, there is no reader.
         let _ = writeln!(io::stdout(), "{line}");

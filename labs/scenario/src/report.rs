@@ -9,7 +9,8 @@ use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::{Run, Scenario};
 use crate::text::{shell_word, with_citation};
-use crate::{event_table, guarantee, hash_order, rerun, server_states};
+use crate::{event_table, guarantee, hash_order, rerun, server_states, trace_file};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A failed run and how to reproduce it.
@@ -22,7 +23,7 @@ pub(crate) struct FailedRun<'a> {
     /// The command that reproduces the run, if `cargo labs replay` cannot.
     pub(crate) command: Option<&'a str>,
     /// The path of the trace file, or why it could not be written. `None` if the run is not reproducible.
-    pub(crate) trace: Option<Result<String, String>>,
+    pub(crate) trace: Option<&'a anyhow::Result<PathBuf>>,
 }
 
 /// Whether `cargo labs step` supports this program's runs.
@@ -59,33 +60,25 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     out.push('\n');
     let prints = event_table::prints(&run.records).count();
     if prints > event_table::MAX_PRINTS {
-        append_row(
-            &mut out,
-            "printed",
-            &format!(
-                "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
-            ),
+        let text = format!(
+            "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
         );
+        append_row(&mut out, "printed", &text);
     }
-    for (number, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
-        append_unwrapped_row(&mut out, if number == 0 { "state" } else { "" }, state);
+    for (index, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
+        append_unwrapped_row(&mut out, if index == 0 { "state" } else { "" }, state);
     }
     if let Some(difference) = difference {
-        append_row(
-            &mut out,
-            "differs",
-            &format!("A second run with the same seed produced a different trace. {difference}"),
-        );
+        let text = format!("A second run with the same seed produced a different trace. {difference}");
+        append_row(&mut out, "differs", &text);
         append_causes(&mut out);
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
         if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
-            append_unwrapped_row(
-                &mut out,
-                "story",
-                &format!("cargo tracecheck shard {} {shard}", shell_word(path)),
-            );
+            let command =
+                format!("cargo tracecheck shard {} {shard}", shell_word(&trace_file::display(path)));
+            append_unwrapped_row(&mut out, "story", &command);
         }
     }
     out
@@ -107,7 +100,7 @@ fn append_commands(
     out: &mut String,
     failed: &FailedRun<'_>,
     rule: Option<&str>,
-    trace: &Result<String, String>,
+    trace: &anyhow::Result<PathBuf>,
 ) {
     let FailedRun { scenario, seed, .. } = failed;
     match failed.command {
@@ -131,18 +124,19 @@ fn append_commands(
     }
     match trace {
         Ok(path) => {
-            append_unwrapped_row(out, "trace", path);
-            let path = shell_word(path);
+            let path = trace_file::display(path);
+            append_unwrapped_row(out, "trace", &path);
+            let path = shell_word(&path);
             append_unwrapped_row(out, "view", &format!("cargo tracecheck view {path} --open"));
             append_unwrapped_row(out, "log", &format!("cargo tracecheck log {path}"));
         }
-        Err(sentence) => append_row(out, "trace", sentence),
+        Err(error) => append_row(out, "trace", &error.to_string()),
     }
 }
 
 /// Renders the report for cases where there is no run to judge.
-pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) -> String {
-    let (verdict, what, next) = match why {
+pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) -> String {
+    let (verdict, description, advice) = match error {
         GuardError::KitPanic(panic) => (
             "could not be run",
             format!("The test kit itself panicked: {panic}"),
@@ -153,14 +147,12 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) ->
                 Some(_) => "the code got stuck while the kit was recording events",
                 None => "no simulation was running",
             };
-            let what = format!("{} There is no trace, because {reason}.", stuck.sentence());
-            ("failed", what, stuck.remedy())
+            let description = format!("{} There is no trace, because {reason}.", stuck.message());
+            ("failed", description, stuck.remedy())
         }
-        GuardError::NoProgress(sentence) => (
+        GuardError::NoProgress(reason) => (
             "was not judged",
-            format!(
-                "{sentence}. The run was attempted twice, the second time with no other runs in parallel."
-            ),
+            format!("{reason}. The run was attempted twice, the second time with no other runs in parallel."),
             "Your code is not at fault unless it waits for something outside the simulation, such as a file, a \
              socket or standard input. If the machine was busy, run this scenario on its own.",
         ),
@@ -172,8 +164,8 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) ->
         ),
     };
     let mut out = format!("{}, seed {seed}, {verdict}\n\n", scenario.name);
-    append_row(&mut out, "happened", &what);
-    append_row(&mut out, "next", next);
+    append_row(&mut out, "happened", &description);
+    append_row(&mut out, "next", advice);
     append_unwrapped_row(&mut out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
     out
 }

@@ -9,6 +9,7 @@ use crate::text::shell_word;
 use crate::thread_errors::StuckThread;
 use crate::tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 use crate::{moment, process, trace_file};
+use anyhow::{Context, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -20,18 +21,15 @@ const STEP_SOURCE: &str = "the script";
 /// Plays the scripts of a test target without [`Tools`].
 pub(crate) static PLAY: OnceLock<Play> = OnceLock::new();
 
-/// Prints an error as an output line, which `cargo labs` shows.
-pub(crate) fn print_error(served: Result<(), String>) -> Result<(), String> {
-    served.or_else(|sentence| print(&Line::Refused { sentence }))
-}
-
 /// Executes `play --script FILE [--trace-file FILE] [--cores SOCKET] [--moments-after COUNT]`.
-pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> Result<(), String> {
+pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Result<()> {
     let play = tools
         .map(|tools| tools.play)
         .or(PLAY.get().copied())
-        .ok_or("this test target cannot play scripts")?;
-    let (mut file, mut trace, mut cores) = (None, None, None);
+        .context("this test target cannot play scripts")?;
+    let mut file = None;
+    let mut trace = None;
+    let mut cores = None;
     parse_options(arguments, |option, value| match option {
         "--script" => set(&mut file, value),
         "--cores" => set(&mut cores, value),
@@ -40,38 +38,38 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> Result<(), St
         _ => false,
     })?;
     cores.iter().try_for_each(|socket| process::use_cores(socket))?;
-    let file = PathBuf::from(file.ok_or("play needs --script FILE")?);
-    let text =
-        tracecheck::text::read(&file).map_err(|why| format!("cannot read {}: {why}", file.display()))?;
+    let file = PathBuf::from(file.context("play needs --script FILE")?);
+    let text = tracecheck::text::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
     let traces = match trace {
         Some(trace) => Traces::File(PathBuf::from(trace)),
         None => Traces::Failing(trace_file::directory()),
     };
     let is_counterexample = text.starts_with(COUNTEREXAMPLE);
-    let work = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
-    let played = guard::guard(work, move || play(&text), Ok)
-        .unwrap_or_else(|why| Err(describe_no_run(why)))
-        .and_then(|played| outdated_message(&played).filter(|_| is_counterexample).map_or(Ok(played), Err))
-        .map_err(|why| format!("{}: {why}", file.display()))?;
-    print(&Line::Run(judge(&file, played, &traces)))
+    let options = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
+    let run = guard::guard(options, move || play(&text), Ok).unwrap_or_else(|error| Err(no_run_error(error)));
+    let run = run.with_context(|| file.display().to_string())?;
+    if let Some(message) = outdated_message(&run).filter(|_| is_counterexample) {
+        bail!("{}: {message}", file.display());
+    }
+    print(&Line::Run(judge(&file, run, &traces)))
 }
 
 /// Executes `retell SCENARIO SEED`.
-pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> Result<(), String> {
-    let retell = tools.ok_or("this test target cannot convert runs into scripts")?.to_script;
-    let seed = seed.parse().map_err(|_| format!("invalid seed `{seed}`; expected a whole number"))?;
-    let work = GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
+pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> anyhow::Result<()> {
+    let to_script = tools.context("this test target cannot convert runs into scripts")?.to_script;
+    let seed = seed.parse().map_err(|_| anyhow!("invalid seed `{seed}`; expected a whole number"))?;
+    let options =
+        GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
     let name = name.to_owned();
-    let stuck = |_| Err("the code got stuck, so the run cannot be converted into a script".to_owned());
-    let script = guard::guard(work, move || retell(&name, seed), stuck)
-        .unwrap_or_else(|why| Err(describe_no_run(why)))?;
+    let stuck = |_| bail!("the code got stuck, so the run cannot be converted into a script");
+    let script = guard::guard(options, move || to_script(&name, seed), stuck).map_err(no_run_error)??;
     print(&Line::Retold { script })
 }
 
 /// Returns a message if the next step of a counterexample is not possible. That is not a bug: the code has changed
 /// since the counterexample was found.
-fn outdated_message(played: &Run) -> Option<String> {
-    match &played.ending {
+fn outdated_message(run: &Run) -> Option<String> {
+    match &run.ending {
         Ending::Expectation(unmet) if unmet.source == STEP_SOURCE => Some(format!(
             "this counterexample no longer applies, because the code behaves differently now ({}). Run \
              `cargo labs explore` to search for another one",
@@ -82,12 +80,12 @@ fn outdated_message(played: &Run) -> Option<String> {
 }
 
 /// Executes `cores SOCKET` until the parent process exits.
-pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> Result<(), String> {
-    process::serve(socket, tools.ok_or("this test target cannot run servers in separate processes")?.answer)
+pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> anyhow::Result<()> {
+    process::serve(socket, tools.context("this test target cannot run servers in separate processes")?.answer)
 }
 
 /// Executes `bounds`.
-pub(crate) fn bounds(tools: Option<&Tools>) -> Result<(), String> {
+pub(crate) fn bounds(tools: Option<&Tools>) -> anyhow::Result<()> {
     for Preset { name, sentence, numbers } in tools.map(|tools| (tools.presets)()).unwrap_or_default() {
         print(&Line::Preset(PresetLine { name, sentence, bounds: numbers }))?;
     }
@@ -95,25 +93,28 @@ pub(crate) fn bounds(tools: Option<&Tools>) -> Result<(), String> {
 }
 
 /// Executes `explore --bounds TEXT [--digest yes] [--out DIR]`. Writes counterexamples to the directory.
-pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> Result<(), String> {
-    let explore = tools.ok_or("this test target does not support explorations")?.explore;
-    let (mut bounds, mut out, mut digest) = (None, None, None);
+pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Result<()> {
+    let explore = tools.context("this test target does not support explorations")?.explore;
+    let mut bounds = None;
+    let mut directory = None;
+    let mut digest = None;
     parse_options(arguments, |option, value| match option {
         "--bounds" => set(&mut bounds, value),
-        "--out" => set(&mut out, value),
+        "--out" => set(&mut directory, value),
         "--digest" => set(&mut digest, value),
         _ => false,
     })?;
-    let bounds = bounds.ok_or("explore needs --bounds TEXT")?;
-    let out = out.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
-    let explored = match search(explore, bounds.clone(), digest.is_some())? {
-        Ok(explored) => explored,
+    let bounds = bounds.context("explore needs --bounds TEXT")?;
+    let directory = directory.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
+    let exploration = match search(explore, bounds.clone(), digest.is_some())? {
+        Ok(exploration) => exploration,
         Err((reached, stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &stuck))),
     };
     // Counterexamples for different bounds go in different files.
-    let numbers = || explored.bounds.replace('=', "").replace(' ', "-");
-    let file = if bounds == explored.name { bounds } else { format!("{}-{}", explored.name, numbers()) };
-    print(&Line::Explored(explored_line(explored, &out, &file)?))
+    let numbers = || exploration.bounds.replace('=', "").replace(' ', "-");
+    let file =
+        if bounds == exploration.name { bounds } else { format!("{}-{}", exploration.name, numbers()) };
+    print(&Line::Explored(explored_line(exploration, &directory, &file)?))
 }
 
 /// Runs the exploration and prints its progress. If the code under test gets stuck, returns the progress so far.
@@ -121,10 +122,10 @@ fn search(
     explore: Explore,
     bounds: String,
     digest: bool,
-) -> Result<Result<Exploration, (ExplorationProgress, StuckThread)>, String> {
+) -> anyhow::Result<Result<Exploration, (ExplorationProgress, StuckThread)>> {
     let latest = Arc::new(Mutex::new(ExplorationProgress::default()));
     let last = latest.clone();
-    let searching = move || {
+    let run_search = move || {
         let mut progress = |reached: &ExplorationProgress| {
             labrpc_sim::report_progress();
             last.lock().unwrap_or_else(PoisonError::into_inner).clone_from(reached);
@@ -134,68 +135,69 @@ fn search(
         explore(&bounds, digest, &mut progress).map(Ok)
     };
     // Millions of states may need all of the machine's memory.
-    let work = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
+    let options = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
     // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
         Ending::Stuck(stuck) => Ok(Err(stuck)),
-        _ => Err("the counterexample script did not finish".to_owned()),
+        _ => bail!("the counterexample script did not finish"),
     };
     // The stuck thread may hold this lock.
     let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
-    match guard::guard(work, searching, from_saved) {
-        Ok(explored) => Ok(explored?.map_err(with_progress)),
+    match guard::guard(options, run_search, from_saved) {
+        Ok(exploration) => Ok(exploration?.map_err(with_progress)),
         Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
-        Err(why) => Err(describe_no_run(why)),
+        Err(error) => Err(no_run_error(error)),
     }
 }
 
-fn describe_no_run(why: GuardError) -> String {
-    match why {
+fn no_run_error(error: GuardError) -> anyhow::Error {
+    match error {
         GuardError::KitPanic(message) => {
-            format!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
+            anyhow!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
         }
-        GuardError::Stuck(stuck) => stuck.sentence(),
-        GuardError::NoProgress(sentence) => format!("{sentence}. If the machine was busy, try again"),
-        GuardError::NotStarted => {
+        GuardError::Stuck(stuck) => anyhow!(stuck.message()),
+        GuardError::NoProgress(reason) => anyhow!("{reason}. If the machine was busy, try again"),
+        GuardError::NotStarted => anyhow!(
             "the run was not started because stuck code from earlier runs is still holding too much memory"
-                .to_owned()
-        }
+        ),
     }
 }
 
 /// Returns the result of an exploration in which the code under test got stuck.
-fn stuck_line(asked: &str, reached: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
-    let sentence = format!("{} {}", stuck.sentence(), stuck.remedy());
+fn stuck_line(bounds: &str, reached: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
+    let message = format!("{} {}", stuck.message(), stuck.remedy());
     ExploredLine {
-        name: asked.to_owned(),
-        bounds: asked.to_owned(),
+        name: bounds.to_owned(),
+        bounds: bounds.to_owned(),
         reached,
-        broken: Some(format!("termination (the handout): {}", sentence.trim_end_matches('.'))),
+        broken: Some(format!("termination (the handout): {}", message.trim_end_matches('.'))),
         ..ExploredLine::default()
     }
 }
 
 /// Returns the result of an exploration. Any counterexample is written to files named after `file`.
-fn explored_line(explored: Exploration, out: &Path, file: &str) -> Result<ExploredLine, String> {
-    let Exploration { name, bounds, numbers, reached, found } = explored;
+fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyhow::Result<ExploredLine> {
+    let Exploration { name, bounds, numbers, reached, found: outcome } = exploration;
     let numbers = numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
-    match found {
+    match outcome {
         ExplorationOutcome::NoViolation if line.reached.steps == 0 => {
             line.unfinished = Some(
                 "nothing can happen within these bounds. Increase them, for example timeouts=2".to_owned(),
             );
         }
         ExplorationOutcome::NoViolation => line.covered = true,
-        ExplorationOutcome::Unfinished(why) => line.unfinished = Some(why),
+        ExplorationOutcome::Unfinished(reason) => line.unfinished = Some(reason),
         ExplorationOutcome::Violation { property, source, sentence, script, run } => {
-            let (file, trace) = (out.join(format!("{file}.script")), out.join(format!("{file}.jsonl")));
-            let head = format!(
+            let trace = directory.join(format!("{file}.jsonl"));
+            let file = directory.join(format!("{file}.script"));
+            let header = format!(
                 "{COUNTEREXAMPLE}{property} ({source}):\n# {sentence}.\n# To play it again: cargo labs play \
                  FILE\n"
             );
-            let written = std::fs::create_dir_all(out).and_then(|()| std::fs::write(&file, head + &script));
-            written.map_err(|why| format!("cannot write the counterexample to {}: {why}", file.display()))?;
+            let written =
+                std::fs::create_dir_all(directory).and_then(|()| std::fs::write(&file, header + &script));
+            written.with_context(|| format!("cannot write the counterexample to {}", file.display()))?;
             let run = judge(&file, *run, &Traces::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
             line.script = Some(trace_file::display(&file));
@@ -224,16 +226,16 @@ fn judge(file: &Path, run: Run, traces: &Traces) -> RunLine {
     judge_finished_run(&scenario, run, &command, traces).into_line(&scenario, 0, true)
 }
 
-fn set(to: &mut Option<String>, value: &str) -> bool {
-    *to = Some(value.to_owned());
+fn set(slot: &mut Option<String>, value: &str) -> bool {
+    *slot = Some(value.to_owned());
     true
 }
 
-/// Parses options that each take a value. `take` stores an option, or returns false if it is unknown.
-fn parse_options(arguments: &[String], mut take: impl FnMut(&str, &str) -> bool) -> Result<(), String> {
+/// Parses options that each take a value. `accept` stores an option, or returns false if it is unknown.
+fn parse_options(arguments: &[String], mut accept: impl FnMut(&str, &str) -> bool) -> anyhow::Result<()> {
     arguments.chunks(2).try_for_each(|pair| match pair {
-        [option, value] if take(option, value) => Ok(()),
-        [option, _] => Err(format!("unknown option {option}")),
-        rest => Err(format!("{} needs a value", rest.join(" "))),
+        [option, value] if accept(option, value) => Ok(()),
+        [option, _] => bail!("unknown option {option}"),
+        rest => bail!("{} needs a value", rest.join(" ")),
     })
 }

@@ -19,6 +19,7 @@ pub use views::ClusterView;
 use crate::cli::DemoArguments;
 use crate::error::CliError;
 use crate::suggest;
+use anyhow::{Context, anyhow};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -66,7 +67,7 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
         return Err(CliError::usage(suggest::unknown_demo(name, &names)));
     };
     let color = anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never;
-    let pages = pages(files, color).map_err(CliError::failed)?;
+    let pages = pages(files, color)?;
     let pause = if arguments.no_wait || !io::stdout().is_terminal() {
         Pause::Never
     } else if let Some(millis) = arguments.auto {
@@ -76,7 +77,7 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
     } else {
         Pause::Never
     };
-    show(&pages, pause).map_err(|why| CliError::failed(format!("cannot print the demo: {why}")))?;
+    show(&pages, pause).context("cannot print the demo")?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -85,26 +86,28 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 /// # Errors
 ///
 /// Returns an error if a file cannot be parsed or the traces do not match the script, which is a bug in the kit.
-pub fn pages(files: &StoryFiles, color: bool) -> Result<Vec<String>, String> {
-    let fault =
-        |what: String| format!("the demo {} is corrupt: {what}. This is a bug in the kit", files.name);
-    let story = Story::parse(files.script).map_err(fault)?;
-    let read = |trace, without| Recording::read(trace, &story, without).map_err(fault);
-    let (wrong, right) = (read(files.faulty, story.ignored_rule.as_deref())?, read(files.correct, None)?);
-    let broken = wrong.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
+pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
+    let corrupt = |error: anyhow::Error| {
+        anyhow!("the demo {} is corrupt: {error:#}. This is a bug in the kit", files.name)
+    };
+    let story = Story::parse(files.script).map_err(corrupt)?;
+    let read = |trace, ignored_rule| Recording::read(trace, &story, ignored_rule).map_err(corrupt);
+    let faulty = read(files.faulty, story.ignored_rule.as_deref())?;
+    let correct = read(files.correct, None)?;
+    let broken = faulty.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
     let broken =
-        broken.ok_or_else(|| fault(format!("the faulty implementation does not break {}", story.rule)))?;
-    if !text::passed(&right) {
-        return Err(fault("the correct implementation breaks a rule".to_owned()));
+        broken.ok_or_else(|| corrupt(anyhow!("the faulty implementation does not break {}", story.rule)))?;
+    if !text::passed(&correct) {
+        return Err(corrupt(anyhow!("the correct implementation breaks a rule")));
     }
-    Ok(Demo { name: files.name, story: &story, faulty: &wrong, broken, correct: &right, color }.pages())
+    Ok(Demo { name: files.name, story: &story, faulty: &faulty, broken, correct: &correct, color }.pages())
 }
 
 /// Prints the list of demos.
 fn list() -> Result<ExitCode, CliError> {
     println!("Raft scenarios, each played by both a faulty and a correct implementation:\n");
     for files in &STORIES {
-        let story = Story::parse(files.script).map_err(CliError::failed)?;
+        let story = Story::parse(files.script)?;
         println!("  {:<17}{}", files.name, story.title);
     }
     println!("\nPlay one with: cargo labs demo figure8");
@@ -121,15 +124,15 @@ enum Pause {
 
 fn show(pages: &[String], pause: Pause) -> io::Result<()> {
     let mut out = io::stdout();
-    for (number, page) in pages.iter().enumerate() {
-        if number > 0 && !wait(pause)? {
+    for (index, page) in pages.iter().enumerate() {
+        if index > 0 && !wait(pause)? {
             return Ok(());
         }
-        let gap = if number > 0 { "\n" } else { "" };
-        let written = out.write_all(format!("{gap}{page}").as_bytes()).and_then(|()| out.flush());
+        let separator = if index > 0 { "\n" } else { "" };
+        let written = out.write_all(format!("{separator}{page}").as_bytes()).and_then(|()| out.flush());
         match written {
             // The reader closed the pipe, for example `head`.
-            Err(why) if why.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
             written => written?,
         }
     }
@@ -144,9 +147,9 @@ fn wait(pause: Pause) -> io::Result<bool> {
         Pause::Key => {
             print!("\n[Enter: next page, q: quit] ");
             io::stdout().flush()?;
-            let mut typed = String::new();
-            let ended = io::stdin().lock().read_line(&mut typed)? == 0;
-            return Ok(!ended && !typed.trim().eq_ignore_ascii_case("q"));
+            let mut input = String::new();
+            let is_eof = io::stdin().lock().read_line(&mut input)? == 0;
+            return Ok(!is_eof && !input.trim().eq_ignore_ascii_case("q"));
         }
     }
     Ok(true)

@@ -2,6 +2,7 @@
 
 use super::Binary;
 use crate::error::CliError;
+use anyhow::Context;
 use std::io::Read;
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -24,12 +25,12 @@ impl Drop for Cores {
 }
 
 impl Binary {
-    /// Returns the program with isolated cores if `apart` is set, and unchanged otherwise.
+    /// Returns the program with isolated cores if `is_isolated` is set, and unchanged otherwise.
     ///
     /// # Errors
     /// See [`Binary::isolated`].
-    pub fn isolated_if(&self, apart: bool) -> Result<(Binary, Option<Cores>), CliError> {
-        if !apart {
+    pub fn isolated_if(&self, is_isolated: bool) -> Result<(Binary, Option<Cores>), CliError> {
+        if !is_isolated {
             return Ok((self.clone(), None));
         }
         self.isolated().map(|(binary, cores)| (binary, Some(cores)))
@@ -42,22 +43,21 @@ impl Binary {
     /// Returns the program's error message if this system does not support isolated cores.
     pub fn isolated(&self) -> Result<(Binary, Cores), CliError> {
         let folder = tempfile::Builder::new().prefix("raftlab-").tempdir();
-        let folder = folder
-            .map_err(|why| CliError::failed(format!("cannot create a directory for the socket: {why}")))?;
+        let folder = folder.context("cannot create a directory for the socket")?;
         let socket = folder.path().join("cores");
         let mut command = self.command("cores");
         let program = command.arg(&socket).stderr(Stdio::piped()).spawn();
-        let program = program.map_err(|why| self.spawn_error(&why))?;
+        let program = program.map_err(|error| self.spawn_error(&error))?;
         let mut cores = Cores { program, _folder: folder };
         while !socket.exists() {
             if let Ok(Some(_)) = cores.program.try_wait() {
-                let mut said = String::new();
+                let mut message = String::new();
                 if let Some(mut stderr) = cores.program.stderr.take() {
                     // If the read fails, the message simply omits the reason.
-                    let _ = stderr.read_to_string(&mut said);
+                    let _ = stderr.read_to_string(&mut message);
                 }
-                let said = said.trim().trim_start_matches("error: ");
-                return Err(CliError::usage(format!("--apart is not supported here: {said}")));
+                let message = message.trim().trim_start_matches("error: ");
+                return Err(CliError::usage(format!("--apart is not supported here: {message}")));
             }
             std::thread::sleep(Duration::from_millis(2));
         }

@@ -11,7 +11,7 @@ const CONFIG: &str = ".cargo/config.toml";
 
 /// Removes references to unneeded files, crates and dependencies from the manifests and aliases in `files`. `course`
 /// contains every file in the course.
-pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
+pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     let packages: Vec<String> = files
         .keys()
         .filter_map(|path| path.strip_suffix(MANIFEST)?.strip_suffix('/'))
@@ -33,11 +33,11 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
     if let Some(members) = workspace.get_mut("members").and_then(Item::as_array_mut) {
         members.retain(|member| {
             let directory = member.as_str().unwrap_or_default();
-            let stays = directory.ends_with('*') || packages.iter().any(|package| package == directory);
-            if !stays {
+            let is_kept = directory.ends_with('*') || packages.iter().any(|package| package == directory);
+            if !is_kept {
                 removed.insert(directory.to_owned());
             }
-            stays
+            is_kept
         });
     }
     if let Some(shared) = workspace.get_mut("dependencies").and_then(Item::as_table_mut) {
@@ -55,7 +55,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
 }
 
 /// Returns the third-party crates in the course's lock file that these dependencies do not need.
-fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> Result<BTreeSet<String>, String> {
+fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<BTreeSet<String>> {
     if !course.contains_key(LOCK) {
         return Ok(BTreeSet::new());
     }
@@ -91,11 +91,11 @@ fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Fil
             let text = |key: &str| target.get(key).and_then(Item::as_str);
             let name = text("name").unwrap_or_default();
             let path = text("path").map(str::to_owned);
-            let places = path.map_or_else(
+            let candidates = path.map_or_else(
                 || vec![format!("{folder}/{name}.rs"), format!("{folder}/{name}/main.rs")],
                 |path| vec![path],
             );
-            places.iter().any(|place| files.contains_key(&format!("{package}/{place}")))
+            candidates.iter().any(|candidate| files.contains_key(&format!("{package}/{candidate}")))
         });
         if targets.is_empty() {
             manifest.remove(kind);
@@ -140,7 +140,7 @@ fn dependencies_of(manifest: &DocumentMut) -> BTreeSet<String> {
 }
 
 /// Removes the aliases that run one of these packages.
-fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> Result<(), String> {
+fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result<()> {
     if !files.contains_key(CONFIG) {
         return Ok(());
     }

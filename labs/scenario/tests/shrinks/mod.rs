@@ -1,53 +1,52 @@
 //! Shrinking: the search, what it can remove, and whether the result is reproducible.
 
-use crate::{run_fake_suite, temp_dir, text};
+use crate::{assert_contains, run_fake_suite, temp_dir, text};
 use scenario::line::{Line, RunLine, RunVerdict, ShrunkLine};
 use scenario::{Plan, ddmin};
 use std::collections::BTreeSet;
 
-pub(crate) const TESTS: &[(&str, crate::Test)] = &[
-    ("shrinks::ddmin_finds_minimal_subsets", ddmin_finds_minimal_subsets),
-    ("shrinks::shrinking_removes_irrelevant_parts", shrinking_removes_irrelevant_parts),
-    ("shrinks::shrunk_runs_are_reproducible", shrunk_runs_are_reproducible),
-    ("shrinks::shrinking_does_not_change_the_cause", shrinking_does_not_change_the_cause),
-    ("shrinks::runs_that_cannot_be_shrunk", runs_that_cannot_be_shrunk),
-    ("shrinks::keys_do_not_depend_on_the_seed", keys_do_not_depend_on_the_seed),
-    ("shrinks::shrinking_respects_the_budget", shrinking_respects_the_budget),
-];
+tests! {
+    ddmin_finds_minimal_subsets,
+    shrinking_removes_irrelevant_parts,
+    shrunk_runs_are_reproducible,
+    shrinking_does_not_change_the_cause,
+    runs_that_cannot_be_shrunk,
+    keys_do_not_depend_on_the_seed,
+    shrinking_respects_the_budget,
+}
 
-fn ddmin_finds_minimal_subsets() -> Result<(), String> {
-    let all: Vec<u32> = (0..100).collect();
+fn ddmin_finds_minimal_subsets() {
+    let items: Vec<u32> = (0..100).collect();
     let cases: [&[u32]; 6] = [&[], &[0], &[99], &[3, 4], &[0, 50, 99], &[1, 2, 3, 60, 61, 80]];
     for needed in cases {
-        let mut asked = 0;
-        let kept = ddmin(&all, |kept| {
-            asked += 1;
+        let mut calls = 0;
+        let kept = ddmin(&items, |kept| {
+            calls += 1;
             needed.iter().all(|item| kept.contains(item))
         });
         assert_eq!(kept, needed);
-        assert!(asked <= 400, "{needed:?}: {asked} questions");
+        assert!(calls <= 400, "{needed:?}: {calls} questions");
     }
     // Any three items are enough. The result is minimal and in the original order.
-    let kept = ddmin(&all, |kept| kept.len() >= 3);
+    let kept = ddmin(&items, |kept| kept.len() >= 3);
     assert!(kept.len() == 3 && kept.is_sorted(), "{kept:?}");
     // All items are needed.
-    assert_eq!(ddmin(&all[..7], |kept| kept.len() == 7), &all[..7]);
+    assert_eq!(ddmin(&items[..7], |kept| kept.len() == 7), &items[..7]);
     assert_eq!(ddmin(&[7], |kept| !kept.is_empty()), [7]);
     assert!(ddmin::<u32>(&[], |_| false).is_empty());
-    Ok(())
 }
 
 fn last_line(arguments: &[&str]) -> Line {
     let traces = temp_dir();
-    let out =
+    let output =
         run_fake_suite(&[&["--raftlab"], arguments].concat(), &[("RAFTLAB_FAKE", "troubled")], traces.path());
-    let said = text(&out.stdout);
-    let line = said.lines().last().unwrap_or_else(|| panic!("{}", text(&out.stderr)));
+    let stdout = text(&output.stdout);
+    let line = stdout.lines().last().unwrap_or_else(|| panic!("{}", text(&output.stderr)));
     serde_json::from_str(line).expect("an output line of the machine mode")
 }
 
-fn shrunk(name: &str, seed: &str, more: &[&str]) -> ShrunkLine {
-    match last_line(&[&["shrink", "--names", name, "--seed", seed], more].concat()) {
+fn shrunk(name: &str, seed: &str, options: &[&str]) -> ShrunkLine {
+    match last_line(&[&["shrink", "--names", name, "--seed", seed], options].concat()) {
         Line::Shrunk(shrunk) => shrunk,
         other => panic!("{other:?}"),
     }
@@ -55,7 +54,7 @@ fn shrunk(name: &str, seed: &str, more: &[&str]) -> ShrunkLine {
 
 fn shrink_error(name: &str, seed: &str) -> String {
     match last_line(&["shrink", "--names", name, "--seed", seed]) {
-        Line::Refused { sentence } => sentence,
+        Line::Refused { sentence: expected } => expected,
         other => panic!("{other:?}"),
     }
 }
@@ -63,19 +62,13 @@ fn shrink_error(name: &str, seed: &str) -> String {
 fn run_with_plan(name: &str, seed: &str, plan: &Plan) -> RunLine {
     let traces = temp_dir();
     let plan = serde_json::to_string(plan).expect("a plan can be serialized");
-    let out = run_fake_suite(
-        &["--raftlab", "run", "--names", name, "--seed", seed, "--plan", &plan, "--again", "repeat me"],
-        &[("RAFTLAB_FAKE", "troubled")],
-        traces.path(),
-    );
-    let said = text(&out.stdout);
-    match said.lines().next().map(serde_json::from_str) {
-        Some(Ok(Line::Run(run))) => run,
-        other => panic!("{other:?} {}", text(&out.stderr)),
-    }
+    let arguments =
+        ["--raftlab", "run", "--names", name, "--seed", seed, "--plan", &plan, "--again", "repeat me"];
+    crate::reported_runs(&run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "troubled")], traces.path()))
+        .remove(0)
 }
 
-fn shrinking_removes_irrelevant_parts() -> Result<(), String> {
+fn shrinking_removes_irrelevant_parts() {
     let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
     let numbers: Vec<u64> = shrunk.faults.iter().map(|fault| fault.number).collect();
     assert_eq!((numbers, shrunk.key.as_str()), (vec![7, 14], "E1"));
@@ -83,14 +76,14 @@ fn shrinking_removes_irrelevant_parts() -> Result<(), String> {
     assert_eq!(faults, ["crash s3", "pause s2"]);
     assert_eq!(shrunk.plan.idle_clients, BTreeSet::from([1, 3, 4]));
     assert_eq!(shrunk.plan.wait_ms, Some(10), "waits are not part of the failure");
-    let (before, after) = (shrunk.before, shrunk.after);
+    let before = shrunk.before;
+    let after = shrunk.after;
     assert_eq!((before.faults, after.faults, before.clients, after.clients), (14, 2, 4, 1));
     assert!(after.events * 5 < before.events && after.virtual_ns < before.virtual_ns, "{shrunk:?}");
     assert!(!shrunk.exhausted && shrunk.note.is_none());
-    Ok(())
 }
 
-fn shrunk_runs_are_reproducible() -> Result<(), String> {
+fn shrunk_runs_are_reproducible() {
     let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
     assert_eq!(shrunk, self::shrunk("lab2c_01_troubled", "3", &[]), "the search depends only on the seed");
     let run = run_with_plan("lab2c_01_troubled", "3", &shrunk.plan);
@@ -100,73 +93,64 @@ fn shrunk_runs_are_reproducible() -> Result<(), String> {
     );
     assert!(run.hash.is_some() && run.hash == run_with_plan("lab2c_01_troubled", "3", &shrunk.plan).hash);
     let report = run.report.unwrap_or_default();
-    assert!(
-        report.contains("\n  replay      repeat me\n") && !report.contains("cargo labs replay"),
-        "{report}"
-    );
+    assert!(report.contains("\n  replay      repeat me\n"), "{report}");
+    assert!(!report.contains("cargo labs replay"), "{report}");
     let trace = run.trace.unwrap_or_default();
     assert!(
         trace.ends_with("lab2c_01_troubled-3-shrunk.jsonl"),
-        "the original run's trace must not be \
-        overwritten: {trace}"
+        "the original run's trace must not be overwritten: {trace}"
     );
     // A plan that omits nothing counts as no plan.
-    let whole = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
-    assert_eq!(whole.events, shrunk.before.events);
+    let full = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
+    assert_eq!(full.events, shrunk.before.events);
     let traces = temp_dir();
-    let wrong =
+    let invalid =
         ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "3", "--plan", "{\"skip\":[1]}"];
-    let out = run_fake_suite(&wrong, &[("RAFTLAB_FAKE", "troubled")], traces.path());
-    let said = text(&out.stderr);
-    let sentence = "error: invalid plan for --plan: unknown field `skip`";
-    assert!(out.status.code() == Some(2) && said.starts_with(sentence), "{said}");
-    Ok(())
+    let output = run_fake_suite(&invalid, &[("RAFTLAB_FAKE", "troubled")], traces.path());
+    let stderr = text(&output.stderr);
+    let expected = "error: invalid plan for --plan: unknown field `skip`";
+    assert!(output.status.code() == Some(2) && stderr.starts_with(expected), "{stderr}");
 }
 
-fn shrinking_does_not_change_the_cause() -> Result<(), String> {
+fn shrinking_does_not_change_the_cause() {
     // With no faults, every seed fails in the same way, but not for the same reason as this run.
     let shrunk = shrunk("lab2c_02_expects_trouble", "3", &[]);
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (6, 1));
     assert_eq!(shrunk.key, "After # s s# did not agree.");
-    let alone = self::shrunk("lab2c_03_never_as_expected", "3", &[]);
-    assert_eq!((alone.before, &alone.plan), (alone.after, &Plan::default()));
-    let note = alone.note.unwrap_or_default();
-    assert!(note.contains("none of the 20 seeds after 3 passes"), "{note}");
-    Ok(())
+    let unshrunk = self::shrunk("lab2c_03_never_as_expected", "3", &[]);
+    assert_eq!((unshrunk.before, &unshrunk.plan), (unshrunk.after, &Plan::default()));
+    let note = unshrunk.note.unwrap_or_default();
+    assert_contains(&note, "none of the 20 seeds after 3 passes");
 }
 
-fn runs_that_cannot_be_shrunk() -> Result<(), String> {
-    for (name, seed, sentence) in [
+fn runs_that_cannot_be_shrunk() {
+    for (name, seed, expected) in [
         ("lab2c_01_troubled", "2", "nothing to shrink: lab2c_01_troubled passes with seed 2"),
         ("lab2a_07_unsteady", "1", "cannot shrink lab2a_07_unsteady: every run with seed 1 is different"),
         (
             "lab2a_04_stub",
             "1",
-            "cannot shrink lab2a_04_stub: a function is not implemented yet: lab2a: \
-            become_leader: ",
+            "cannot shrink lab2a_04_stub: a function is not implemented yet: lab2a: become_leader: ",
         ),
         ("lab2a_06_kit", "4", "cannot shrink lab2a_06_kit: the kit itself failed: the network lost a task"),
     ] {
-        let said = shrink_error(name, seed);
-        assert!(said.starts_with(sentence), "{said}");
+        let message = shrink_error(name, seed);
+        assert!(message.starts_with(expected), "{message}");
     }
-    Ok(())
 }
 
-fn keys_do_not_depend_on_the_seed() -> Result<(), String> {
+fn keys_do_not_depend_on_the_seed() {
     let key = |name: &str, seed: &str| run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default();
     assert_eq!(key("lab2a_05_panics", "0"), "panic at raft/src/core/election.rs:88");
     assert_eq!(key("lab2a_08_vacuous", "3"), "E10 not exercised");
     assert_eq!(key("lab2a_03_stays_leader", "1"), key("lab2a_03_stays_leader", "2"));
     assert_eq!(key("lab2a_03_stays_leader", "1"), "s# led term # for #.# s only");
     assert_eq!(key("lab2a_01_first_leader", "1"), "", "a passing run has no key");
-    Ok(())
 }
 
-fn shrinking_respects_the_budget() -> Result<(), String> {
-    let whole = shrunk("lab2c_01_troubled", "3", &[]);
-    let few = shrunk("lab2c_01_troubled", "3", &["--budget", "12"]);
-    assert!(few.exhausted && few.runs < whole.runs, "{} of {}", few.runs, whole.runs);
-    assert!(few.after.events >= whole.after.events && few.key == whole.key);
-    Ok(())
+fn shrinking_respects_the_budget() {
+    let full = shrunk("lab2c_01_troubled", "3", &[]);
+    let limited = shrunk("lab2c_01_troubled", "3", &["--budget", "12"]);
+    assert!(limited.exhausted && limited.runs < full.runs, "{} of {}", limited.runs, full.runs);
+    assert!(limited.after.events >= full.after.events && limited.key == full.key);
 }
