@@ -60,7 +60,7 @@ impl Store {
             }
             None => user.ok_or(AuthError::UnknownCertificate)?,
         };
-        let is_allowed = user.roles.contains(ROOT) || Rights { store: self, name, user }.meet(requirement);
+        let is_allowed = user.roles.contains(ROOT) || Rights { store: self, name, user }.meets(requirement);
         if is_allowed { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 }
@@ -73,64 +73,66 @@ struct Rights<'a> {
 }
 
 impl Rights<'_> {
-    fn meet(&self, requirement: Requirement<'_>) -> bool {
+    fn meets(&self, requirement: Requirement<'_>) -> bool {
         match requirement {
             Requirement::Login => true,
             Requirement::Root => false,
             Requirement::RootOrUser(name) => name == self.name,
             Requirement::RootOrRole(role) => self.user.roles.contains(role),
-            Requirement::Keys(access, keys) => self.cover(access, keys),
+            Requirement::Keys(access, keys) => self.covers(access, keys),
             Requirement::Leases(access, leases) => {
-                leases.iter().all(|lease| self.cover_lease(access, *lease))
+                leases.iter().all(|lease| self.covers_lease(access, *lease))
             }
             Requirement::AllLeases => {
-                self.store.leases().all(|(lease, _)| self.cover_lease(Access::Read, lease))
+                self.store.leases().all(|(lease, _)| self.covers_lease(Access::Read, lease))
             }
-            Requirement::Operation(operation) => self.allow(operation),
+            Requirement::Operation(operation) => self.allows(operation),
             Requirement::Command(command) => match command {
-                Command::Do(operation) | Command::DoOverlapping(operation) => self.allow(operation),
+                Command::Do(operation) | Command::DoOverlapping(operation) => self.allows(operation),
                 Command::Grant { .. } | Command::GrantNegative { .. } => true,
-                Command::Revoke(lease) => self.cover_lease(Access::Write, *lease),
+                Command::Revoke(lease) => self.covers_lease(Access::Write, *lease),
                 Command::Compact(_) | Command::SetMetadata { .. } | Command::Auth(_) => false,
             },
         }
     }
 
-    fn allow(&self, operation: &Operation) -> bool {
+    fn allows(&self, operation: &Operation) -> bool {
         let write = |returns_previous| if returns_previous { Access::ReadWrite } else { Access::Write };
         match operation {
-            Operation::Read(read) => self.cover(Access::Read, &read.keys),
+            Operation::Read(read) => self.covers(Access::Read, &read.keys),
             Operation::Put(put) => {
                 // A foreign key on a lease would stop its holder from renewing it.
-                self.cover_key(write(put.previous), &put.key)
-                    && put.lease.is_none_or(|lease| self.cover_lease(Access::Write, lease))
+                self.covers_key(write(put.previous), &put.key)
+                    && put.lease.is_none_or(|lease| self.covers_lease(Access::Write, lease))
             }
-            Operation::Delete(delete) => self.cover(write(delete.previous), &delete.keys),
+            Operation::Delete(delete) => self.covers(write(delete.previous), &delete.keys),
             Operation::Txn(txn) => {
-                txn.compare.iter().all(|compare| self.cover(Access::Read, &compare.keys))
-                    && txn.success.iter().chain(&txn.failure).all(|operation| self.allow(operation))
+                txn.compare.iter().all(|compare| self.covers(Access::Read, &compare.keys))
+                    && txn.success.iter().chain(&txn.failure).all(|operation| self.allows(operation))
             }
         }
     }
 
-    fn cover_lease(&self, access: Access, lease: LeaseId) -> bool {
-        self.store.keys_of(lease).into_iter().flatten().all(|key| self.cover_key(access, key))
+    fn covers_lease(&self, access: Access, lease: LeaseId) -> bool {
+        self.store.keys_of(lease).into_iter().flatten().all(|key| self.covers_key(access, key))
     }
 
-    fn cover_key(&self, access: Access, key: &Bytes) -> bool {
-        self.cover(access, &Keys::One(key.clone()))
+    fn covers_key(&self, access: Access, key: &Bytes) -> bool {
+        self.covers(access, &Keys::One(key.clone()))
     }
 
     /// Whether every one of these keys is covered by a permission. Adjacent permissions add up, even across roles.
-    fn cover(&self, access: Access, keys: &Keys) -> bool {
+    fn covers(&self, access: Access, keys: &Keys) -> bool {
         if access == Access::ReadWrite {
-            return self.cover(Access::Read, keys) && self.cover(Access::Write, keys);
+            return self.covers(Access::Read, keys) && self.covers(Access::Write, keys);
         }
         let mut next = keys.first().clone();
         loop {
-            let mut granted = self.store.auth.permissions(self.user, access);
-            let Some(found) = granted.find(|one| one.keys.contains(&next)) else { return false };
-            next = match (&found.keys, keys) {
+            let mut permissions = self.store.auth.permissions(self.user, access);
+            let Some(permission) = permissions.find(|permission| permission.keys.contains(&next)) else {
+                return false;
+            };
+            next = match (&permission.keys, keys) {
                 (Keys::From(_), _) | (_, Keys::One(_)) => return true,
                 (Keys::Range(_, end), _) => end.clone(),
                 (Keys::One(key), _) => [key, &[0][..]].concat().into(),
@@ -144,7 +146,8 @@ impl Rights<'_> {
 
 impl Auth {
     fn permissions<'a>(&'a self, user: &'a User, access: Access) -> impl Iterator<Item = &'a Permission> {
-        let all = user.roles.iter().filter_map(|role| self.roles.get(role)).flatten();
-        all.filter(move |one| one.access == access || one.access == Access::ReadWrite)
+        let permissions = user.roles.iter().filter_map(|role| self.roles.get(role)).flatten();
+        permissions
+            .filter(move |permission| permission.access == access || permission.access == Access::ReadWrite)
     }
 }

@@ -63,13 +63,13 @@ impl PartialOrd for Bytes {
 
 impl Ord for Bytes {
     #[inline]
-    fn cmp(&self, other: &Bytes) -> Ordering {
-        match (&self.0, &other.0) {
+    fn cmp(&self, second: &Bytes) -> Ordering {
+        match (&self.0, &second.0) {
             // The padding is zeros, so this gives the order of the slices without a call to `memcmp`.
             (Repr::Inline(length, bytes), Repr::Inline(other_length, other)) => {
                 words(bytes).cmp(&words(other)).then(length.cmp(other_length))
             }
-            _ => (**self).cmp(&**other),
+            _ => (**self).cmp(&**second),
         }
     }
 }
@@ -95,7 +95,8 @@ impl Default for Bytes {
 
 impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
     fn from(bytes: &T) -> Bytes {
-        let (bytes, mut inline) = (bytes.as_ref(), [0; MAX_INLINE_BYTES]);
+        let bytes = bytes.as_ref();
+        let mut inline = [0; MAX_INLINE_BYTES];
         let Some(used) = inline.get_mut(..bytes.len()) else { return Bytes(Repr::Shared(bytes.into())) };
         used.copy_from_slice(bytes);
         Bytes(Repr::Inline(bytes.len() as u8, inline))
@@ -116,13 +117,13 @@ impl fmt::Debug for Bytes {
 }
 
 impl Serialize for Bytes {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_bytes(self)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self)
     }
 }
 
 impl<'de> Deserialize<'de> for Bytes {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
         struct BytesVisitor;
         impl<'de> Visitor<'de> for BytesVisitor {
             type Value = Bytes;
@@ -139,15 +140,15 @@ impl<'de> Deserialize<'de> for Bytes {
                 Ok(bytes.into())
             }
 
-            fn visit_seq<A: SeqAccess<'de>>(self, mut all: A) -> Result<Bytes, A::Error> {
+            fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Bytes, A::Error> {
                 let mut bytes = Vec::new();
-                while let Some(byte) = all.next_element()? {
+                while let Some(byte) = sequence.next_element()? {
                     bytes.push(byte);
                 }
                 Ok(bytes.into())
             }
         }
-        from.deserialize_bytes(BytesVisitor)
+        deserializer.deserialize_bytes(BytesVisitor)
     }
 }
 
@@ -157,19 +158,20 @@ mod tests {
 
     #[test]
     fn short_and_long_strings_behave_like_slices() {
-        let mut random = fastrand::Rng::with_seed(1);
+        let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..20_000 {
             // Few different bytes and a common prefix make it likely that only the padding or the length differs.
-            let byte = |random: &mut fastrand::Rng| [0, 0, 1, u8::MAX][random.usize(..4)];
-            let one: Vec<u8> = (0..random.usize(..30)).map(|_| byte(&mut random)).collect();
-            let mut other = one[..random.usize(..=one.len())].to_vec();
-            other.extend((0..random.usize(..3)).map(|_| byte(&mut random)));
-            let (left, right) = (Bytes::from(&one), Bytes::from(other.clone()));
-            assert_eq!((&*left, &*right), (&one[..], &other[..]));
+            let byte = |rng: &mut fastrand::Rng| [0, 0, 1, u8::MAX][rng.usize(..4)];
+            let first: Vec<u8> = (0..rng.usize(..30)).map(|_| byte(&mut rng)).collect();
+            let mut second = first[..rng.usize(..=first.len())].to_vec();
+            second.extend((0..rng.usize(..3)).map(|_| byte(&mut rng)));
+            let left = Bytes::from(&first);
+            let right = Bytes::from(second.clone());
+            assert_eq!((&*left, &*right), (&first[..], &second[..]));
             assert_eq!(
                 (left.cmp(&right), left == right),
-                (one.cmp(&other), one == other),
-                "{one:?}, {other:?}"
+                (first.cmp(&second), first == second),
+                "{first:?}, {second:?}"
             );
         }
     }

@@ -19,7 +19,9 @@ impl Store {
         self.compacted = revision;
         self.gaps.retain(|(_, first)| *first > revision);
         let changes = &mut self.changes;
-        while let Some(change) = changes.all.get(changes.compacted).filter(|one| one.revision < revision) {
+        while let Some(change) =
+            changes.list.get(changes.compacted).filter(|change| change.revision < revision)
+        {
             changes.bytes -= u64::from(change.size);
             changes.compacted += 1;
         }
@@ -50,8 +52,10 @@ impl Store {
             (key, Versions::new(first))
         };
         let keys: BTreeMap<_, _> = pairs.zip(0..).map(version).collect();
-        let bytes =
-            keys.iter().flat_map(|(key, all): (_, &Versions)| all.all().map(|one| one.bytes(key))).sum();
+        let bytes = keys
+            .iter()
+            .flat_map(|(key, versions): (_, &Versions)| versions.all().map(|version| version.bytes(key)))
+            .sum();
         let mut store = Store { revision, count: keys.len() as u64, bytes, keys, ..Store::default() };
         store.start_without_history(0);
         store
@@ -70,8 +74,8 @@ impl Store {
 
     /// Compacts the oldest revisions until the history fits its size limit. The latest revision is always kept.
     pub(crate) fn limit_history(&mut self) {
-        while self.changes.bytes > self.history {
-            let Some(oldest) = self.changes.all.get(self.changes.compacted).map(|change| change.revision)
+        while self.changes.bytes > self.max_history_bytes {
+            let Some(oldest) = self.changes.list.get(self.changes.compacted).map(|change| change.revision)
             else {
                 return;
             };
@@ -82,17 +86,18 @@ impl Store {
         }
     }
 
-    /// Frees the memory used by up to `most` compacted changes. Every command frees some; idle servers can call this to
+    /// Frees the memory used by up to `limit` compacted changes. Every command frees some; idle servers can call this to
     /// free more. Returns false if nothing is left to free.
-    pub fn free_memory(&mut self, most: usize) -> bool {
+    pub fn free_memory(&mut self, limit: usize) -> bool {
         self.readers.retain(|reader| reader.strong_count() > 0);
-        let read = self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
-        let floor = read.unwrap_or(self.compacted).min(self.compacted);
-        for _ in 0..most {
+        let oldest_read = self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
+        let floor = oldest_read.unwrap_or(self.compacted).min(self.compacted);
+        for _ in 0..limit {
             let changes = &mut self.changes;
-            let front = changes.all.front().filter(|one| changes.compacted > 0 && one.revision < floor);
+            let front =
+                changes.list.front().filter(|change| changes.compacted > 0 && change.revision < floor);
             let Some(Change { key, .. }) = front.cloned() else { return false };
-            changes.all.pop_front();
+            changes.list.pop_front();
             changes.compacted -= 1;
             let Some(versions) = self.keys.get_mut(&key) else { continue };
             if !versions.remove_obsolete(floor, |version| self.bytes -= version.bytes(&key)) {
@@ -110,11 +115,11 @@ impl Store {
 
     /// Returns the keys changed at `revision`, provided that it is the revision of the last write.
     pub fn changed_at(&self, revision: Revision) -> impl Iterator<Item = &Bytes> + '_ {
-        let last = self.changes.all.iter().rev();
-        last.take_while(move |change| change.revision == revision).map(|change| &change.key)
+        let newest_first = self.changes.list.iter().rev();
+        newest_first.take_while(move |change| change.revision == revision).map(|change| &change.key)
     }
 
-    /// Returns the events for these keys starting at a revision, and the revision to resume from. Scans about `most`
+    /// Returns the events for these keys starting at a revision, and the revision to resume from. Scans about `limit`
     /// changes, fewer if their values are large, and never splits a revision.
     ///
     /// # Errors
@@ -123,7 +128,7 @@ impl Store {
         &self,
         keys: &Keys,
         from: Revision,
-        most: usize,
+        limit: usize,
     ) -> Result<(Vec<Event>, Revision), Refusal> {
         if from < self.compacted {
             return Err(Refusal::Compacted(self.compacted));
@@ -132,20 +137,23 @@ impl Store {
         if let Some(first) = self.gap_end(from - 1).filter(|first| from < *first) {
             return Err(Refusal::Compacted(first));
         }
-        let (first, mut events) = (self.changes.position_of(from), Vec::new());
-        let (mut seen, mut bytes, mut last) = (0, 0, None);
-        for change in self.changes.all.range(first..) {
-            if (seen >= most || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision) {
+        let first = self.changes.position_of(from);
+        let mut events = Vec::new();
+        let mut scanned = 0;
+        let mut bytes = 0;
+        let mut last = None;
+        for change in self.changes.list.range(first..) {
+            if (scanned >= limit || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision) {
                 return Ok((events, change.revision));
             }
-            (seen, last) = (seen + 1, Some(change.revision));
+            (scanned, last) = (scanned + 1, Some(change.revision));
             if !keys.contains(&change.key) {
                 continue;
             }
             // The state before the compacted revision is no longer available.
             let has_old = change.revision > self.compacted;
             let versions = self.keys.get(&change.key);
-            let event = versions.and_then(|all| event(change, all, has_old));
+            let event = versions.and_then(|versions| event(change, versions, has_old));
             bytes += event.as_ref().map_or(0, Event::value_bytes);
             events.extend(event);
         }

@@ -18,11 +18,11 @@ enum Planned<'a> {
 }
 
 impl Planned<'_> {
-    /// Calls `look` for each operation to execute, in order.
-    fn try_for_each(&self, look: &mut impl FnMut(&Self) -> Result<(), Refusal>) -> Result<(), Refusal> {
+    /// Calls `visit` for each operation to execute, in order.
+    fn try_for_each(&self, visit: &mut impl FnMut(&Self) -> Result<(), Refusal>) -> Result<(), Refusal> {
         match self {
-            Planned::Txn(_, branch) => branch.iter().try_for_each(|one| one.try_for_each(look)),
-            one => look(one),
+            Planned::Txn(_, branch) => branch.iter().try_for_each(|step| step.try_for_each(visit)),
+            step => visit(step),
         }
     }
 
@@ -30,11 +30,11 @@ impl Planned<'_> {
     /// does.
     fn check_preserved_keys(&self) -> Result<(), Refusal> {
         let mut deletes: Vec<&Delete> = Vec::new();
-        self.try_for_each(&mut |one| {
-            match one {
+        self.try_for_each(&mut |step| {
+            match step {
                 Planned::Delete(delete) => deletes.push(delete),
                 Planned::Put(put)
-                    if put.preserves() && deletes.iter().any(|one| one.keys.contains(&put.key)) =>
+                    if put.preserves() && deletes.iter().any(|step| step.keys.contains(&put.key)) =>
                 {
                     return Err(Refusal::NothingToKeep);
                 }
@@ -64,26 +64,26 @@ impl Store {
     /// # Errors
     /// Returns an error, and changes nothing, if the command is invalid.
     pub fn execute(&mut self, command: &Command) -> Result<Answer, Refusal> {
-        let mut writing = PendingRevision { revision: self.revision + 1, changes: 0 };
+        let mut pending = PendingRevision { revision: self.revision + 1, changes: 0 };
         let done = match command {
             Command::Do(operation) => {
                 operation.check()?;
-                self.perform(&self.plan_and_check(operation)?, &mut writing).done
+                self.perform(&self.plan_and_check(operation)?, &mut pending).done
             }
             Command::DoOverlapping(operation) => {
                 operation.check_like_etcd()?;
                 let planned = self.plan_and_check(operation)?;
                 planned.check_preserved_keys()?;
-                self.perform(&planned, &mut writing).done
+                self.perform(&planned, &mut pending).done
             }
             Command::SetMetadata { name, from, to } => {
-                let holds = self.metadata.get(name) == from.as_ref();
+                let succeeded = self.metadata.get(name) == from.as_ref();
                 match to {
-                    _ if !holds => None,
+                    _ if !succeeded => None,
                     Some(value) => self.metadata.insert(name.clone(), value.clone()),
                     None => self.metadata.remove(name),
                 };
-                Done::Txn(holds, Vec::new())
+                Done::Txn(succeeded, Vec::new())
             }
             Command::Auth(change) => {
                 self.auth.apply(change)?;
@@ -109,15 +109,15 @@ impl Store {
                 Done::Settled
             }
             Command::Revoke(lease) => {
-                let ended = self.leases.remove(lease).ok_or(Refusal::NoLease)?;
-                for key in &ended.keys {
-                    self.delete_key(key, &mut writing);
+                let revoked = self.leases.remove(lease).ok_or(Refusal::NoLease)?;
+                for key in &revoked.keys {
+                    self.delete_key(key, &mut pending);
                 }
                 Done::Settled
             }
         };
-        self.revision = writing.current_revision();
-        self.finish_command(writing.changes);
+        self.revision = pending.current_revision();
+        self.finish_command(pending.changes);
         Ok(Answer { revision: self.revision, done })
     }
 
@@ -135,8 +135,8 @@ impl Store {
     fn evaluate(&self, planned: &Planned<'_>) -> Answer {
         let done = match planned {
             Planned::Read(read) => Done::Read(self.execute_read(read)),
-            Planned::Txn(holds, branch) => {
-                Done::Txn(*holds, branch.iter().map(|one| self.evaluate(one)).collect())
+            Planned::Txn(succeeded, branch) => {
+                Done::Txn(*succeeded, branch.iter().map(|step| self.evaluate(step)).collect())
             }
             Planned::Put(_) | Planned::Delete(_) => {
                 panic!("operations that write must be executed as commands")
@@ -152,9 +152,9 @@ impl Store {
             Operation::Put(put) => Planned::Put(put),
             Operation::Delete(delete) => Planned::Delete(delete),
             Operation::Txn(txn) => {
-                let holds = txn.compare.iter().all(|one| self.holds(one));
-                let branch = if holds { &txn.success } else { &txn.failure };
-                Planned::Txn(holds, branch.iter().map(|one| self.plan(one)).collect())
+                let succeeded = txn.compare.iter().all(|item| self.holds(item));
+                let branch = if succeeded { &txn.success } else { &txn.failure };
+                Planned::Txn(succeeded, branch.iter().map(|item| self.plan(item)).collect())
             }
         }
     }
@@ -162,11 +162,11 @@ impl Store {
     fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<Planned<'a>, Refusal> {
         let planned = self.plan(operation);
         // If both a write and a read are invalid, etcd reports the write error.
-        planned.try_for_each(&mut |one| {
-            if let Planned::Put(put) = one { self.check_put(put) } else { Ok(()) }
+        planned.try_for_each(&mut |step| {
+            if let Planned::Put(put) = step { self.check_put(put) } else { Ok(()) }
         })?;
-        planned.try_for_each(&mut |one| {
-            if let Planned::Read(read) = one { self.check_revision(read) } else { Ok(()) }
+        planned.try_for_each(&mut |step| {
+            if let Planned::Read(read) = step { self.check_revision(read) } else { Ok(()) }
         })?;
         Ok(planned)
     }
@@ -179,24 +179,24 @@ impl Store {
         if is_known { Ok(()) } else { Err(Refusal::NoLease) }
     }
 
-    fn perform(&mut self, planned: &Planned<'_>, writing: &mut PendingRevision) -> Answer {
+    fn perform(&mut self, planned: &Planned<'_>, pending: &mut PendingRevision) -> Answer {
         let done = match planned {
             Planned::Read(read) => Done::Read(self.execute_read(read)),
-            Planned::Put(put) => Done::Put(self.put(put, writing)),
+            Planned::Put(put) => Done::Put(self.put(put, pending)),
             Planned::Delete(delete) => {
                 let exists = |(key, versions): (&Bytes, &Versions)| {
                     versions.last().value.is_some().then(|| key.clone())
                 };
                 let keys: Vec<Bytes> = self.in_range(&delete.keys).filter_map(exists).collect();
                 let deleted: Vec<Pair> =
-                    keys.iter().filter_map(|key| self.delete_key(key, writing)).collect();
+                    keys.iter().filter_map(|key| self.delete_key(key, pending)).collect();
                 Done::Delete(keys.len() as u64, if delete.previous { deleted } else { Vec::new() })
             }
-            Planned::Txn(holds, branch) => {
-                Done::Txn(*holds, branch.iter().map(|one| self.perform(one, writing)).collect())
+            Planned::Txn(succeeded, branch) => {
+                Done::Txn(*succeeded, branch.iter().map(|step| self.perform(step, pending)).collect())
             }
         };
-        Answer { revision: writing.current_revision(), done }
+        Answer { revision: pending.current_revision(), done }
     }
 
     /// Returns the current version of a key, if the key exists.
@@ -205,22 +205,23 @@ impl Store {
     }
 
     /// Writes a key. Returns the previous pair if it was requested.
-    fn put(&mut self, put: &Put, writing: &mut PendingRevision) -> Option<Pair> {
+    fn put(&mut self, put: &Put, pending: &mut PendingRevision) -> Option<Pair> {
         // Finding the key is most of the cost, so it is done once.
         let versions = self.keys.get_mut(&put.key);
         let old = versions.as_deref().map(Versions::last).filter(|last| last.value.is_some());
-        let (old_lease, is_new) = (old.map_or(0, |old| old.lease), old.is_none());
+        let old_lease = old.map_or(0, |old| old.lease);
+        let is_new = old.is_none();
         let previous = old.filter(|_| put.previous).and_then(|old| old.pair(&put.key));
         let new = Version {
-            modified: writing.revision,
-            order: writing.changes,
+            modified: pending.revision,
+            order: pending.changes,
             value: put.value.clone().or_else(|| old?.value.clone()),
-            created: old.map_or(writing.revision, |old| old.created),
+            created: old.map_or(pending.revision, |old| old.created),
             version: old.map_or(0, |old| old.version) + 1,
             lease: put.lease.unwrap_or(old_lease),
         };
         let lease = new.lease;
-        writing.changes += 1;
+        pending.changes += 1;
         self.count += u64::from(is_new);
         self.bytes += new.bytes(&put.key);
         self.changes.push((new.modified, new.order), &put.key, new.value.as_deref().map_or(0, <[u8]>::len));
@@ -238,16 +239,17 @@ impl Store {
     }
 
     /// Deletes a key and returns the previous pair, or `None` if the key did not exist.
-    fn delete_key(&mut self, key: &Bytes, writing: &mut PendingRevision) -> Option<Pair> {
+    fn delete_key(&mut self, key: &Bytes, pending: &mut PendingRevision) -> Option<Pair> {
         let versions = self.keys.get_mut(key)?;
         let old = versions.last().pair(key)?;
-        let (modified, order) = (writing.revision, writing.changes);
-        let gone = Version { modified, order, value: None, created: 0, version: 0, lease: 0 };
-        writing.changes += 1;
+        let modified = pending.revision;
+        let order = pending.changes;
+        let tombstone = Version { modified, order, value: None, created: 0, version: 0, lease: 0 };
+        pending.changes += 1;
         self.count -= 1;
-        self.bytes += gone.bytes(key);
+        self.bytes += tombstone.bytes(key);
         self.changes.push((modified, order), key, 0);
-        versions.push(gone);
+        versions.push(tombstone);
         self.detach(key, old.lease);
         Some(old)
     }

@@ -25,7 +25,7 @@ pub(crate) struct Change {
 /// because memory is freed incrementally.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changes {
-    pub(crate) all: VecDeque<Change>,
+    pub(crate) list: VecDeque<Change>,
     /// The number of changes at the front that are compacted but not yet removed.
     pub(crate) compacted: usize,
     /// The total size of the changes that are not compacted.
@@ -36,16 +36,16 @@ impl Changes {
     pub(crate) fn push(&mut self, (revision, order): (Revision, u32), key: &Bytes, value: usize) {
         let size = u32::try_from(key.len() + value + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
         self.bytes += u64::from(size);
-        self.all.push_back(Change { revision, order, size, key: key.clone() });
+        self.list.push_back(Change { revision, order, size, key: key.clone() });
     }
 
     /// Returns the position of the first change at or after this revision.
     pub(crate) fn position_of(&self, revision: Revision) -> usize {
         // Watchers usually ask for the last few changes.
-        let recent = self.all.iter().rev().take(8).position(|change| change.revision < revision);
-        if let Some(later) = recent {
-            return self.all.len() - later;
+        let recent = self.list.iter().rev().take(8).position(|change| change.revision < revision);
+        if let Some(newer_count) = recent {
+            return self.list.len() - newer_count;
         }
-        self.all.partition_point(|change| change.revision < revision)
+        self.list.partition_point(|change| change.revision < revision)
     }
 }

@@ -20,12 +20,12 @@ impl Store {
         Ok(Answer { revision: self.revision, done: Done::Read(self.execute_read(read)) })
     }
 
-    /// Returns up to `most` pairs from the start of this key range, as of `revision`.
+    /// Returns up to `limit` pairs from the start of this key range, as of `revision`.
     ///
     /// # Errors
     /// Returns an error if the revision is not available.
-    pub fn page(&self, keys: &Keys, revision: Revision, most: usize) -> Result<Vec<Pair>, Refusal> {
-        Ok(self.scan_at(keys, revision)?.take(most).collect())
+    pub fn page(&self, keys: &Keys, revision: Revision, limit: usize) -> Result<Vec<Pair>, Refusal> {
+        Ok(self.scan_at(keys, revision)?.take(limit).collect())
     }
 
     /// Returns the pairs in this key range as of `revision`, in key order.
@@ -64,7 +64,7 @@ impl Store {
 
     pub(crate) fn in_range(&self, keys: &Keys) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
         let from = Bound::Included(&**keys.first());
-        let (one, range) = match keys {
+        let (single, range) = match keys {
             // A range searches the tree twice.
             Keys::One(key) => (self.keys.get_key_value(key), None),
             // An inverted range is empty, and `BTreeMap::range` would panic.
@@ -72,21 +72,24 @@ impl Store {
             Keys::Range(_, end) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end))))),
             Keys::From(_) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Unbounded)))),
         };
-        one.into_iter().chain(range.into_iter().flatten())
+        single.into_iter().chain(range.into_iter().flatten())
     }
 
     /// Executes a read. During a command, this includes the command's own writes.
     pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
-        let at = read.revision.unwrap_or(Revision::MAX);
+        let revision = read.revision.unwrap_or(Revision::MAX);
         let limit = read.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
         let bounds = [read.modified, read.created];
-        let takes_all = read.order.is_none() && bounds == [(None, None); 2];
-        let (mut found, mut fitting) = (ReadResult::default(), 0);
+        let is_in_key_order = read.order.is_none() && bounds == [(None, None); 2];
+        let mut result = ReadResult::default();
+        let mut matching = 0;
         for (key, versions) in self.in_range(&read.keys) {
-            let Some(version) = versions.at(at).filter(|version| version.value.is_some()) else { continue };
-            found.count += 1;
-            let fits = |(least, most): (Option<Revision>, Option<Revision>), revision: Revision| {
-                least.is_none_or(|least| revision >= least) && most.is_none_or(|most| revision <= most)
+            let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) else {
+                continue;
+            };
+            result.count += 1;
+            let fits = |(min, max): (Option<Revision>, Option<Revision>), revision: Revision| {
+                min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
             };
             if read.only_count
                 || !fits(read.modified, version.modified)
@@ -94,29 +97,29 @@ impl Store {
             {
                 continue;
             }
-            fitting += 1;
-            if !takes_all || found.pairs.len() < limit {
-                found.pairs.extend(version.pair(key));
+            matching += 1;
+            if !is_in_key_order || result.pairs.len() < limit {
+                result.pairs.extend(version.pair(key));
             }
         }
-        if let Some((field, largest_first)) = read.order {
-            found.pairs.sort_by(|one, other| {
+        if let Some((field, is_descending)) = read.order {
+            result.pairs.sort_by(|a, b| {
                 let order = match field {
-                    Field::Key => one.key.cmp(&other.key),
-                    Field::Version => one.version.cmp(&other.version),
-                    Field::Created => one.created.cmp(&other.created),
-                    Field::Modified => one.modified.cmp(&other.modified),
-                    Field::Value => one.value.cmp(&other.value),
+                    Field::Key => a.key.cmp(&b.key),
+                    Field::Version => a.version.cmp(&b.version),
+                    Field::Created => a.created.cmp(&b.created),
+                    Field::Modified => a.modified.cmp(&b.modified),
+                    Field::Value => a.value.cmp(&b.value),
                 };
-                if largest_first { order.reverse() } else { order }
+                if is_descending { order.reverse() } else { order }
             });
         }
-        found.pairs.truncate(limit);
-        found.more = fitting > found.pairs.len();
+        result.pairs.truncate(limit);
+        result.more = matching > result.pairs.len();
         if read.without_values {
-            found.pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
+            result.pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
         }
-        found
+        result
     }
 
     /// Whether a condition holds.
@@ -131,14 +134,14 @@ impl Store {
     }
 }
 
-fn satisfies(compare: &Compare, key: &Version) -> bool {
-    let order = match (&compare.to, &key.value) {
-        (Operand::Version(version), _) => key.version.cmp(version),
-        (Operand::Created(revision), _) => key.created.cmp(revision),
-        (Operand::Modified(revision), _) => key.modified.cmp(revision),
+fn satisfies(compare: &Compare, current: &Version) -> bool {
+    let order = match (&compare.to, &current.value) {
+        (Operand::Version(version), _) => current.version.cmp(version),
+        (Operand::Created(revision), _) => current.created.cmp(revision),
+        (Operand::Modified(revision), _) => current.modified.cmp(revision),
         (Operand::Value(expected), Some(value)) => value.cmp(expected),
         (Operand::Value(_), None) => return false,
-        (Operand::Lease(lease), _) => key.lease.cmp(lease),
+        (Operand::Lease(lease), _) => current.lease.cmp(lease),
     };
     match compare.is {
         Relation::Equal => order.is_eq(),

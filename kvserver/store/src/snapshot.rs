@@ -60,7 +60,7 @@ pub enum Next {
     /// The next keys.
     Part(Vec<KeyHistory>),
     /// The scan is not finished; call again.
-    Soon,
+    Pending,
     /// The snapshot is complete.
     End,
     /// The store has been replaced by another one, so the snapshot cannot be completed.
@@ -72,7 +72,9 @@ impl Store {
     pub fn snapshot(&mut self) -> Snapshot {
         let floor = Arc::new(self.compacted);
         self.readers.push(Arc::downgrade(&floor));
-        let (revision, compacted, gaps) = (self.revision, self.compacted, self.gaps.clone());
+        let revision = self.revision;
+        let compacted = self.compacted;
+        let gaps = self.gaps.clone();
         let head = Head { revision, compacted, gaps, leases: self.leases().collect() };
         Snapshot {
             head,
@@ -86,28 +88,28 @@ impl Store {
 }
 
 impl Snapshot {
-    /// Returns the next keys, about `most` bytes in total. The boundaries between parts also depend only on the
+    /// Returns the next keys, about `max_bytes` in total. The boundaries between parts also depend only on the
     /// commands.
-    pub fn next(&mut self, store: &Store, most: usize) -> Next {
+    pub fn next(&mut self, store: &Store, max_bytes: usize) -> Next {
         if !store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor)) {
             return Next::Replaced;
         }
         let rest = store.keys.range((self.after.clone(), Bound::Unbounded));
         for (scanned, (key, versions)) in rest.enumerate() {
-            let (kept, bytes) = &mut self.part;
-            if *bytes >= most {
+            let (keys, bytes) = &mut self.part;
+            if *bytes >= max_bytes {
                 return Next::Part(std::mem::take(&mut self.part).0);
             }
             if scanned == MAX_SCANNED_KEYS {
-                return Next::Soon;
+                return Next::Pending;
             }
             self.after = Bound::Excluded(key.clone());
             let versions: Vec<Version> =
                 versions.visible(self.head.compacted, self.head.revision).cloned().collect();
             if !versions.is_empty() {
-                let values = versions.iter().map(|one| one.value.as_deref().map_or(0, <[u8]>::len));
+                let values = versions.iter().map(|version| version.value.as_deref().map_or(0, <[u8]>::len));
                 *bytes += key.len() + values.sum::<usize>() + versions.len() * size_of::<Version>();
-                kept.push(KeyHistory { key: key.clone(), versions });
+                keys.push(KeyHistory { key: key.clone(), versions });
             }
         }
         let (last, _) = std::mem::take(&mut self.part);
@@ -124,9 +126,9 @@ pub struct StoreBuilder {
 }
 
 impl StoreBuilder {
-    /// Creates a builder from the metadata. `history` is the history size limit, as in [`Store::with_history`].
-    pub fn new(head: Head, history: u64) -> StoreBuilder {
-        let mut store = Store::with_history(history);
+    /// Creates a builder from the metadata. `max_history_bytes` is the history size limit, as in [`Store::with_history`].
+    pub fn new(head: Head, max_history_bytes: u64) -> StoreBuilder {
+        let mut store = Store::with_history(max_history_bytes);
         (store.revision, store.compacted, store.gaps) = (head.revision, head.compacted, head.gaps);
         let lease = |(id, seconds)| (id, Lease { seconds, ..Lease::default() });
         store.leases = head.leases.into_iter().map(lease).collect();
@@ -144,11 +146,16 @@ impl StoreBuilder {
     }
 
     /// Adds the next keys.
-    pub fn add(&mut self, kept: Vec<KeyHistory>) {
-        for KeyHistory { key, versions } in kept {
-            let watched = versions.iter().filter(|one| one.modified >= self.store.compacted);
-            self.changes.extend(watched.map(|one| {
-                (one.modified, one.order, key.clone(), one.value.as_deref().map_or(0, <[u8]>::len))
+    pub fn add(&mut self, keys: Vec<KeyHistory>) {
+        for KeyHistory { key, versions } in keys {
+            let watchable = versions.iter().filter(|version| version.modified >= self.store.compacted);
+            self.changes.extend(watchable.map(|version| {
+                (
+                    version.modified,
+                    version.order,
+                    key.clone(),
+                    version.value.as_deref().map_or(0, <[u8]>::len),
+                )
             }));
             let Some(versions) = Versions::from_vec(versions) else { continue };
             self.store.count += u64::from(versions.last().value.is_some());

@@ -5,7 +5,6 @@ use crate::history::{Changes, DEFAULT_HISTORY_BYTES};
 use crate::versions::Versions;
 use crate::{Bytes, LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Weak;
 
 /// The store.
@@ -30,7 +29,7 @@ pub struct Store {
     pub(crate) auth: Auth,
     /// For each snapshot in progress, the oldest revision that it needs.
     pub(crate) readers: Vec<Weak<Revision>>,
-    pub(crate) history: u64,
+    pub(crate) max_history_bytes: u64,
 }
 
 /// A lease and the keys attached to it.
@@ -62,7 +61,7 @@ impl Store {
             metadata: BTreeMap::new(),
             auth: Auth::default(),
             readers: Vec::new(),
-            history: bytes,
+            max_history_bytes: bytes,
         }
     }
 
@@ -85,12 +84,6 @@ impl Store {
     /// metadata.
     pub fn bytes(&self) -> u64 {
         size_of::<Store>() as u64 + self.bytes
-    }
-
-    /// Returns the current pairs in key order, starting at `from`.
-    pub fn pairs(&self, from: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Bytes)> + '_ {
-        let all = self.keys.range::<[u8], _>((from, Bound::Unbounded));
-        all.filter_map(|(key, versions)| Some((key, versions.last().value.as_ref()?)))
     }
 
     /// Returns the current value of a key.

@@ -36,16 +36,16 @@ impl Operation {
     }
 }
 
-fn check(operation: &Operation, most: usize) -> Result<(), Refusal> {
+fn check(operation: &Operation, max_operations: usize) -> Result<(), Refusal> {
     match operation {
         Operation::Read(read) => check_key(read.keys.first()),
         Operation::Put(put) => check_key(&put.key),
         Operation::Delete(delete) => check_key(delete.keys.first()),
         Operation::Txn(Txn { compare, success, failure }) => {
             let count = compare.len().max(success.len()).max(failure.len());
-            let left = most.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
-            compare.iter().try_for_each(|one| check_key(one.keys.first()))?;
-            success.iter().chain(failure).try_for_each(|one| check(one, left))
+            let remaining = max_operations.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
+            compare.iter().try_for_each(|item| check_key(item.keys.first()))?;
+            success.iter().chain(failure).try_for_each(|item| check(item, remaining))
         }
     }
 }
@@ -94,21 +94,21 @@ impl<'a> Changes<'a> {
 
 /// Returns the changes made by these operations, executed in order.
 fn changes(operations: &[Operation]) -> Result<Changes<'_>, Refusal> {
-    let mut all = Changes::default();
+    let mut total = Changes::default();
     for operation in operations {
-        all.append(match operation {
+        total.append(match operation {
             Operation::Read(_) => Changes::default(),
             Operation::Put(put) => Changes { written: [&put.key].into(), deleted: Vec::new() },
             Operation::Delete(delete) => Changes { written: BTreeSet::new(), deleted: vec![&delete.keys] },
             Operation::Txn(txn) => {
                 // Only one of the branches is executed, so both may change the same keys.
-                let mut both = changes(&txn.success)?;
-                both.merge(changes(&txn.failure)?);
-                both
+                let mut branches = changes(&txn.success)?;
+                branches.merge(changes(&txn.failure)?);
+                branches
             }
         })?;
     }
-    Ok(all)
+    Ok(total)
 }
 
 /// Like [`changes`], but in etcd's order: a branch's own deletions, then its nested transactions, then its own puts.
@@ -117,7 +117,7 @@ fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Refusal
     sorted.sort_by_key(|operation| {
         (matches!(operation, Operation::Put(_)), matches!(operation, Operation::Txn(_)))
     });
-    let mut all = Changes::default();
+    let mut total = Changes::default();
     for operation in sorted {
         let mut next = Changes::default();
         match operation {
@@ -130,10 +130,10 @@ fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Refusal
                 }
             }
         }
-        if all.conflicts_with_writes(&next) {
+        if total.conflicts_with_writes(&next) {
             return Err(Refusal::ChangedTwice);
         }
-        all.merge(next);
+        total.merge(next);
     }
-    Ok(all)
+    Ok(total)
 }

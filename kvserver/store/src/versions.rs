@@ -29,7 +29,8 @@ impl Version {
     /// Returns the pair, unless this version is a deletion.
     pub fn pair(&self, key: &Bytes) -> Option<Pair> {
         let Version { modified, created, version, lease, .. } = *self;
-        let (key, value) = (key.clone(), self.value.clone()?);
+        let key = key.clone();
+        let value = self.value.clone()?;
         Some(Pair { key, value, created, modified, version, lease })
     }
 }
@@ -52,10 +53,10 @@ impl Versions {
     }
 
     /// Creates the list from versions in order; `None` if there are none.
-    pub(crate) fn from_vec(mut all: Vec<Version>) -> Option<Versions> {
-        let last = all.pop()?;
-        all.shrink_to_fit();
-        Some(Versions { older: all, last })
+    pub(crate) fn from_vec(mut versions: Vec<Version>) -> Option<Versions> {
+        let last = versions.pop()?;
+        versions.shrink_to_fit();
+        Some(Versions { older: versions, last })
     }
 
     pub(crate) fn last(&self) -> &Version {
@@ -71,22 +72,22 @@ impl Versions {
         if self.last.modified <= revision {
             return self.older.len() + 1;
         }
-        self.older.partition_point(|one| one.modified <= revision)
+        self.older.partition_point(|version| version.modified <= revision)
     }
 
-    fn get(&self, place: usize) -> &Version {
-        self.older.get(place).unwrap_or(&self.last)
+    fn get(&self, index: usize) -> &Version {
+        self.older.get(index).unwrap_or(&self.last)
     }
 
     /// Returns the version of the key at this revision.
     pub(crate) fn at(&self, revision: Revision) -> Option<&Version> {
-        self.count_up_to(revision).checked_sub(1).map(|place| self.get(place))
+        self.count_up_to(revision).checked_sub(1).map(|index| self.get(index))
     }
 
     /// Returns the version that one change created.
     pub(crate) fn created_by(&self, revision: Revision, order: u32) -> Option<&Version> {
         let candidates = self.count_up_to(revision - 1)..self.count_up_to(revision);
-        candidates.map(|place| self.get(place)).find(|one| one.order == order)
+        candidates.map(|index| self.get(index)).find(|version| version.order == order)
     }
 
     /// Returns the versions up to `until` that are visible at or after revision `floor`: the state of the key at
@@ -96,29 +97,29 @@ impl Versions {
         floor: Revision,
         until: Revision,
     ) -> impl Iterator<Item = &Version> + use<'_> {
-        (self.count_obsolete(floor)..self.count_up_to(until)).map(|place| self.get(place))
+        (self.count_obsolete(floor)..self.count_up_to(until)).map(|index| self.get(index))
     }
 
     /// Returns the number of versions that are not visible at or after `floor`. Every change at `floor` itself can
     /// still be watched, but without the previous value.
     fn count_obsolete(&self, floor: Revision) -> usize {
-        let known = self.count_up_to(floor);
-        match known.checked_sub(1) {
+        let count = self.count_up_to(floor);
+        match count.checked_sub(1) {
             Some(last) if self.get(last).modified == floor => self.count_up_to(floor - 1),
             Some(last) if self.get(last).value.is_some() => last,
-            _ => known,
+            _ => count,
         }
     }
 
-    /// Removes the versions that are not visible at or after `floor` and calls `gone_is` for each of them. Returns
+    /// Removes the versions that are not visible at or after `floor` and calls `on_remove` for each of them. Returns
     /// false if no version is left.
-    pub(crate) fn remove_obsolete(&mut self, floor: Revision, mut gone_is: impl FnMut(&Version)) -> bool {
-        let gone = self.count_obsolete(floor);
-        if gone > self.older.len() {
-            self.all().for_each(gone_is);
+    pub(crate) fn remove_obsolete(&mut self, floor: Revision, mut on_remove: impl FnMut(&Version)) -> bool {
+        let obsolete = self.count_obsolete(floor);
+        if obsolete > self.older.len() {
+            self.all().for_each(on_remove);
             return false;
         }
-        self.older.drain(..gone).for_each(|version| gone_is(&version));
+        self.older.drain(..obsolete).for_each(|version| on_remove(&version));
         if self.older.is_empty() {
             self.older = Vec::new();
         }

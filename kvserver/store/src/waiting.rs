@@ -25,23 +25,18 @@ impl<T> Default for Waiters<T> {
 }
 
 impl<T> Waiters<T> {
-    /// Returns the number of waiters.
-    pub fn len(&self) -> usize {
-        self.count
-    }
-
     /// Whether there are no waiters.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Adds a waiter for changes to these keys. `is_gone` returns whether a waiter has been abandoned.
-    pub fn wait(&mut self, keys: &Keys, waiter: T, is_gone: impl Fn(&T) -> bool) {
+    /// Adds a waiter for changes to these keys. `is_abandoned` returns whether a waiter has been abandoned.
+    pub fn wait(&mut self, keys: &Keys, waiter: T, is_abandoned: impl Fn(&T) -> bool) {
         if self.count >= self.cleanup_at {
-            self.ranges.retain(|(_, waiter)| !is_gone(waiter));
-            self.by_key.retain(|_, all| {
-                all.retain(|waiter| !is_gone(waiter));
-                !all.is_empty()
+            self.ranges.retain(|(_, waiter)| !is_abandoned(waiter));
+            self.by_key.retain(|_, waiters| {
+                waiters.retain(|waiter| !is_abandoned(waiter));
+                !waiters.is_empty()
             });
             self.count = self.ranges.len() + self.by_key.values().map(Vec::len).sum::<usize>();
             self.cleanup_at = MIN_CLEANUP.max(2 * self.count);

@@ -26,7 +26,7 @@ struct Draft {
 }
 
 impl Draft {
-    fn now(&self) -> Revision {
+    fn current_revision(&self) -> Revision {
         self.revision - i64::from(self.changed.is_empty())
     }
 }
@@ -50,7 +50,7 @@ impl Model {
             }
             Command::Do(operation) => {
                 self.validate(operation, 128)?;
-                touched(std::slice::from_ref(operation))?;
+                changed_keys(std::slice::from_ref(operation))?;
                 self.check_preconditions(operation, &draft, true)?;
                 self.check_preconditions(operation, &draft, false)?;
                 self.perform(operation, &mut draft).done
@@ -73,17 +73,13 @@ impl Model {
             Command::Grant { .. } | Command::GrantNegative { .. } => Done::Settled,
             Command::Revoke(lease) if !self.leases.remove(lease) => return Err(Refusal::NoLease),
             Command::Revoke(lease) => {
-                draft.changed = draft
-                    .state
-                    .values()
-                    .filter(|one| one.lease == *lease)
-                    .map(|one| one.key.clone())
-                    .collect();
+                let attached = draft.state.values().filter(|pair| pair.lease == *lease);
+                draft.changed = attached.map(|pair| pair.key.clone()).collect();
                 draft.state.retain(|_, pair| pair.lease != *lease);
                 Done::Settled
             }
         };
-        let revision = draft.now();
+        let revision = draft.current_revision();
         if !draft.changed.is_empty() {
             self.states.push(draft.state);
             self.changed.push(draft.changed);
@@ -91,22 +87,19 @@ impl Model {
         Ok(Answer { revision, done })
     }
 
-    fn validate(&self, operation: &Operation, most: usize) -> Result<(), Refusal> {
+    fn validate(&self, operation: &Operation, max_operations: usize) -> Result<(), Refusal> {
         let key = match operation {
             Operation::Read(read) => read.keys.first(),
             Operation::Put(put) => &put.key,
             Operation::Delete(delete) => delete.keys.first(),
             Operation::Txn(txn) => {
                 let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
-                assert!(count <= most, "random transactions stay below the limit");
-                if txn.compare.iter().any(|one| one.keys.first().is_empty()) {
+                assert!(count <= max_operations, "random transactions stay below the limit");
+                if txn.compare.iter().any(|item| item.keys.first().is_empty()) {
                     return Err(Refusal::NoKey);
                 }
-                return txn
-                    .success
-                    .iter()
-                    .chain(&txn.failure)
-                    .try_for_each(|one| self.validate(one, most - count));
+                let mut operations = txn.success.iter().chain(&txn.failure);
+                return operations.try_for_each(|item| self.validate(item, max_operations - count));
             }
         };
         if key.is_empty() { Err(Refusal::NoKey) } else { Ok(()) }
@@ -125,7 +118,7 @@ impl Model {
             Operation::Txn(txn) => branch(txn, &draft.before)
                 .1
                 .iter()
-                .try_for_each(|one| self.check_preconditions(one, draft, writes)),
+                .try_for_each(|operation| self.check_preconditions(operation, draft, writes)),
             _ => Ok(()),
         }
     }
@@ -148,14 +141,14 @@ impl Model {
             }),
             Operation::Put(put) => {
                 let old = draft.state.get(&put.key).cloned();
-                let kept = old.clone().unwrap_or_default();
+                let previous = old.clone().unwrap_or_default();
                 let new = Pair {
                     key: put.key.clone(),
-                    value: put.value.clone().unwrap_or(kept.value),
-                    created: if old.is_some() { kept.created } else { draft.revision },
+                    value: put.value.clone().unwrap_or(previous.value),
+                    created: if old.is_some() { previous.created } else { draft.revision },
                     modified: draft.revision,
-                    version: kept.version + 1,
-                    lease: put.lease.unwrap_or(kept.lease),
+                    version: previous.version + 1,
+                    lease: put.lease.unwrap_or(previous.lease),
                 };
                 draft.state.insert(put.key.clone(), new);
                 draft.changed.push(put.key.clone());
@@ -171,11 +164,11 @@ impl Model {
                 Done::Delete(pairs.len() as u64, if delete.previous { pairs } else { Vec::new() })
             }
             Operation::Txn(txn) => {
-                let (holds, branch) = branch(txn, &draft.before);
-                Done::Txn(holds, branch.iter().map(|one| self.perform(one, draft)).collect())
+                let (succeeded, branch) = branch(txn, &draft.before);
+                Done::Txn(succeeded, branch.iter().map(|operation| self.perform(operation, draft)).collect())
             }
         };
-        Answer { revision: draft.now(), done }
+        Answer { revision: draft.current_revision(), done }
     }
 
     /// Returns the events for these keys, starting at revision `from`.
@@ -185,7 +178,8 @@ impl Model {
         }
         let mut events = Vec::new();
         for revision in from.max(2)..=self.last() {
-            let (old, new) = (&self.states[revision as usize - 2], &self.states[revision as usize - 1]);
+            let old = &self.states[revision as usize - 2];
+            let new = &self.states[revision as usize - 1];
             for key in self.changed[revision as usize - 1].iter().filter(|key| keys.contains(key)) {
                 let old = old.get(key).filter(|_| revision > self.compacted).cloned();
                 events.push(match new.get(key) {
@@ -199,19 +193,20 @@ impl Model {
 }
 
 fn branch<'a>(txn: &'a Txn, state: &State) -> (bool, &'a [Operation]) {
-    let holds = txn.compare.iter().all(|one| {
-        let pairs: Vec<Pair> = state.values().filter(|pair| one.keys.contains(&pair.key)).cloned().collect();
-        match (&pairs[..], &one.to) {
+    let succeeded = txn.compare.iter().all(|compare| {
+        let pairs: Vec<Pair> =
+            state.values().filter(|pair| compare.keys.contains(&pair.key)).cloned().collect();
+        match (&pairs[..], &compare.to) {
             ([], Operand::Value(_)) => false,
-            ([], _) => satisfies(one, &Pair::default()),
-            (pairs, _) => pairs.iter().all(|pair| satisfies(one, pair)),
+            ([], _) => satisfies(compare, &Pair::default()),
+            (pairs, _) => pairs.iter().all(|pair| satisfies(compare, pair)),
         }
     });
-    (holds, if holds { &txn.success } else { &txn.failure })
+    (succeeded, if succeeded { &txn.success } else { &txn.failure })
 }
 
 fn satisfies(compare: &Compare, pair: &Pair) -> bool {
-    let (one, other) = match &compare.to {
+    let (actual, operand) = match &compare.to {
         Operand::Value(value) => (pair.value.to_vec(), value.to_vec()),
         Operand::Version(number) => (pair.version.to_be_bytes().into(), number.to_be_bytes().into()),
         Operand::Created(number) => (pair.created.to_be_bytes().into(), number.to_be_bytes().into()),
@@ -222,26 +217,28 @@ fn satisfies(compare: &Compare, pair: &Pair) -> bool {
         }
     };
     match compare.is {
-        Relation::Equal => one == other,
-        Relation::Greater => one > other,
-        Relation::Less => one < other,
-        Relation::NotEqual => one != other,
+        Relation::Equal => actual == operand,
+        Relation::Greater => actual > operand,
+        Relation::Less => actual < operand,
+        Relation::NotEqual => actual != operand,
     }
 }
 
 fn execute_read(read: &Read, state: &State) -> ReadResult {
-    let all: Vec<Pair> = state.values().filter(|pair| read.keys.contains(&pair.key)).cloned().collect();
-    let count = all.len() as u64;
-    let inside = |(least, most): (Option<i64>, Option<i64>), value: i64| {
-        value >= least.unwrap_or(0) && value <= most.unwrap_or(i64::MAX)
+    let collected: Vec<Pair> = state.values().filter(|pair| read.keys.contains(&pair.key)).cloned().collect();
+    let count = collected.len() as u64;
+    let is_within = |(min, max): (Option<i64>, Option<i64>), value: i64| {
+        value >= min.unwrap_or(0) && value <= max.unwrap_or(i64::MAX)
     };
-    let mut pairs: Vec<Pair> = all
+    let mut pairs: Vec<Pair> = collected
         .into_iter()
         .filter(|pair| {
-            !read.only_count && inside(read.modified, pair.modified) && inside(read.created, pair.created)
+            !read.only_count
+                && is_within(read.modified, pair.modified)
+                && is_within(read.created, pair.created)
         })
         .collect();
-    if let Some((field, largest_first)) = read.order {
+    if let Some((field, is_descending)) = read.order {
         let rank = |pair: &Pair| match field {
             Field::Key => (0, pair.key.clone()),
             Field::Value => (0, pair.value.clone()),
@@ -249,61 +246,67 @@ fn execute_read(read: &Read, state: &State) -> ReadResult {
             Field::Created => (pair.created, Bytes::default()),
             Field::Modified => (pair.modified, Bytes::default()),
         };
-        if largest_first {
+        if is_descending {
             pairs.sort_by_key(|pair| std::cmp::Reverse(rank(pair)));
         } else {
             pairs.sort_by_key(rank);
         }
     }
-    let fitting = pairs.len();
+    let matching = pairs.len();
     pairs.truncate(read.limit.unwrap_or(u64::MAX) as usize);
     if read.without_values {
         pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
     }
-    ReadResult { more: pairs.len() < fitting, pairs, count }
+    ReadResult { more: pairs.len() < matching, pairs, count }
 }
 
 type KeySet<'a> = BTreeSet<&'a [u8]>;
 
 /// Returns which of the test's keys are written, and which are deleted.
-fn touched(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Refusal> {
-    let (mut written, mut deleted) = (BTreeSet::new(), BTreeSet::new());
+fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Refusal> {
+    let mut written = BTreeSet::new();
+    let mut deleted = BTreeSet::new();
     for operation in operations {
-        let (new, gone) = match operation {
+        let (new, removed) = match operation {
             Operation::Read(_) => continue,
             Operation::Put(put) => ([&*put.key].into(), BTreeSet::new()),
             Operation::Delete(delete) => {
                 (BTreeSet::new(), KEYS.into_iter().filter(|key| delete.keys.contains(key)).collect())
             }
             Operation::Txn(txn) => {
-                let (one, other) = (touched(&txn.success)?, touched(&txn.failure)?);
-                (&one.0 | &other.0, &one.1 | &other.1)
+                let success = changed_keys(&txn.success)?;
+                let failure = changed_keys(&txn.failure)?;
+                (&success.0 | &failure.0, &success.1 | &failure.1)
             }
         };
-        if !written.is_disjoint(&new) || !written.is_disjoint(&gone) || !deleted.is_disjoint(&new) {
+        if !written.is_disjoint(&new) || !written.is_disjoint(&removed) || !deleted.is_disjoint(&new) {
             return Err(Refusal::ChangedTwice);
         }
         written.extend(new);
-        deleted.extend(gone);
+        deleted.extend(removed);
     }
     Ok((written, deleted))
 }
 
 #[test]
 fn the_store_behaves_like_the_model() {
-    let (mut refused, mut written) = (0, 0);
+    let mut refused = 0;
+    let mut written = 0;
     for seed in 0..400 {
-        let chance = &mut Rng::with_seed(seed);
-        let (mut model, mut store) = (Model::new(), Store::default());
+        let rng = &mut Rng::with_seed(seed);
+        let mut model = Model::new();
+        let mut store = Store::default();
         for step in 0..150 {
-            let command = command(chance, model.last());
-            let (told, should) = (store.execute(&command), model.execute(&command));
-            assert_eq!(told, should, "seed {seed}, step {step}: {command:?}");
-            (refused, written) = (refused + u32::from(told.is_err()), written + u32::from(told.is_ok()));
+            let command = command(rng, model.last());
+            let actual = store.execute(&command);
+            let expected = model.execute(&command);
+            assert_eq!(actual, expected, "seed {seed}, step {step}: {command:?}");
+            refused += u32::from(actual.is_err());
+            written += u32::from(actual.is_ok());
             assert_eq!((store.revision(), store.compacted()), (model.last(), model.compacted));
             assert_eq!(store.count(), model.states.last().map_or(0, |state| state.len() as u64));
-            let read = read(chance, model.last());
-            let should = if read.keys.first().is_empty() {
+            let read = read(rng, model.last());
+            let expected = if read.keys.first().is_empty() {
                 Err(Refusal::NoKey)
             } else {
                 model.check_revision(read.revision).map(|()| {
@@ -316,10 +319,11 @@ fn the_store_behaves_like_the_model() {
                     model.perform(&Operation::Read(read.clone()), &mut draft)
                 })
             };
-            assert_eq!(store.read(&read), should, "seed {seed}, step {step}: {read:?}");
-            let (keys, from) = (keys(chance), chance.i64(0..=model.last() + 1));
+            assert_eq!(store.read(&read), expected, "seed {seed}, step {step}: {read:?}");
+            let keys = keys(rng);
+            let from = rng.i64(0..=model.last() + 1);
             assert_eq!(
-                all_events(&store, &keys, from, chance.usize(1..20)),
+                all_events(&store, &keys, from, rng.usize(1..20)),
                 model.events(&keys, from),
                 "seed {seed}, step {step}: {keys:?} from {from}"
             );
@@ -329,18 +333,18 @@ fn the_store_behaves_like_the_model() {
 }
 
 /// Reads the events in several steps, as a watcher does.
-fn all_events(store: &Store, keys: &Keys, mut from: Revision, most: usize) -> Result<Vec<Event>, Refusal> {
-    let mut all = Vec::new();
+fn all_events(store: &Store, keys: &Keys, mut from: Revision, limit: usize) -> Result<Vec<Event>, Refusal> {
+    let mut collected = Vec::new();
     while from <= store.revision() {
-        let (events, next) = store.events(keys, from, most)?;
+        let (events, next) = store.events(keys, from, limit)?;
         assert!(next > from, "the returned revision must increase");
         assert!(
             events.iter().all(|event| (from..next).contains(&event.revision())),
             "events of one revision must not be split"
         );
-        all.extend(events);
+        collected.extend(events);
         from = next;
     }
-    store.events(keys, from, most)?;
-    Ok(all)
+    store.events(keys, from, limit)?;
+    Ok(collected)
 }

@@ -3,7 +3,7 @@
 use crate::snapshots::next_part;
 use kv_store::*;
 
-fn put(key: &str, value: &[u8]) -> Command {
+pub(crate) fn put(key: &str, value: &[u8]) -> Command {
     let put = Put { key: key.into(), value: Some(value.into()), lease: Some(0), previous: false };
     Command::Do(Operation::Put(put))
 }
@@ -22,9 +22,9 @@ fn memory_is_bounded_without_compaction() {
     assert_eq!(store.compacted(), store.revision() - 100_000 / 168 + 1);
     while store.free_memory(1_000) {}
     let mut snapshot = store.snapshot();
-    let kept = postcard::to_stdvec(&next_part(&mut snapshot, &store, usize::MAX))
+    let bytes = postcard::to_stdvec(&next_part(&mut snapshot, &store, usize::MAX))
         .expect("encoding to memory does not fail");
-    assert!(kept.len() < 100_000, "{} bytes", kept.len());
+    assert!(bytes.len() < 100_000, "{} bytes", bytes.len());
 }
 
 #[test]
@@ -50,9 +50,9 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
 fn nested_transactions_share_the_operation_limit() {
     let nested = |outer: usize, inner: usize| {
         let read = Operation::Read(Read::of(Keys::all()));
-        let inside = Operation::Txn(Txn { success: vec![read.clone(); inner], ..Txn::default() });
+        let inner_txn = Operation::Txn(Txn { success: vec![read.clone(); inner], ..Txn::default() });
         let mut success = vec![read; outer - 1];
-        success.push(inside);
+        success.push(inner_txn);
         Operation::Txn(Txn { success, ..Txn::default() }).check()
     };
     assert_eq!(nested(MAX_OPERATIONS - 3, 3), Ok(()));
@@ -66,19 +66,21 @@ fn a_key_is_changed_twice_only_where_etcd_allows_it() {
         Operation::Put(Put { key: "k".into(), value: value.map(Into::into), lease: Some(0), previous: false })
     };
     let delete = |keys| Operation::Delete(Delete { keys, previous: false });
-    let (one, all) = (|| delete(Keys::One("k".into())), || delete(Keys::all()));
+    let delete_one = || delete(Keys::One("k".into()));
+    let delete_all = || delete(Keys::all());
     let txn = |success| Operation::Txn(Txn { success, ..Txn::default() });
     let new = || write(Some("new"));
     for (operations, expected) in [
-        (vec![new(), all()], Ok("put 2, delete")),
-        (vec![all(), new(), all()], Ok("delete, put 1, delete")),
-        (vec![txn(vec![new()]), txn(vec![one()])], Ok("put 2, delete")),
-        (vec![txn(vec![one()]), txn(vec![new()])], Err(Refusal::ChangedTwice)),
-        (vec![new(), txn(vec![one()])], Err(Refusal::ChangedTwice)),
-        (vec![new(), all(), new()], Err(Refusal::ChangedTwice)),
-        (vec![all(), write(None)], Err(Refusal::NothingToKeep)),
+        (vec![new(), delete_all()], Ok("put 2, delete")),
+        (vec![delete_all(), new(), delete_all()], Ok("delete, put 1, delete")),
+        (vec![txn(vec![new()]), txn(vec![delete_one()])], Ok("put 2, delete")),
+        (vec![txn(vec![delete_one()]), txn(vec![new()])], Err(Refusal::ChangedTwice)),
+        (vec![new(), txn(vec![delete_one()])], Err(Refusal::ChangedTwice)),
+        (vec![new(), delete_all(), new()], Err(Refusal::ChangedTwice)),
+        (vec![delete_all(), write(None)], Err(Refusal::NothingToKeep)),
     ] {
-        let (mut store, operation) = (Store::default(), txn(operations));
+        let mut store = Store::default();
+        let operation = txn(operations);
         store.execute(&put("k", b"old")).expect("the put is valid");
         assert_eq!(store.execute(&Command::Do(operation.clone())), Err(Refusal::ChangedTwice));
         let result = store.execute(&Command::DoOverlapping(operation.clone()));
@@ -96,10 +98,14 @@ fn a_key_is_changed_twice_only_where_etcd_allows_it() {
 #[test]
 fn metadata_changes_only_from_the_expected_value_and_has_no_revision() {
     let mut store = Store::default();
-    for (from, to, holds) in [(None, Some("a"), true), (None, Some("b"), false), (Some("a"), None, true)] {
+    for (from, to, succeeded) in [(None, Some("a"), true), (None, Some("b"), false), (Some("a"), None, true)]
+    {
         let command =
             Command::SetMetadata { name: "n".to_owned(), from: from.map(Into::into), to: to.map(Into::into) };
-        assert_eq!(store.execute(&command), Ok(Answer { revision: 1, done: Done::Txn(holds, Vec::new()) }));
+        assert_eq!(
+            store.execute(&command),
+            Ok(Answer { revision: 1, done: Done::Txn(succeeded, Vec::new()) })
+        );
         assert_eq!(store.metadata("n").is_some(), to.is_some());
     }
 }

@@ -35,8 +35,8 @@ pub enum AuthChange {
     RevokePermission { role: String, keys: Keys },
 }
 
-fn require(condition: bool, otherwise: AuthError) -> Result<(), AuthError> {
-    if condition { Ok(()) } else { Err(otherwise) }
+fn require(condition: bool, error: AuthError) -> Result<(), AuthError> {
+    if condition { Ok(()) } else { Err(error) }
 }
 
 impl Auth {
@@ -64,9 +64,9 @@ impl Auth {
             AuthChange::AddUser { user, hash } => {
                 require(!user.is_empty(), AuthError::EmptyUser)?;
                 require(!self.users.contains_key(user), AuthError::UserExists)?;
-                let new =
+                let new_user =
                     User { password: hash.clone(), password_revision: revision, roles: BTreeSet::new() };
-                self.users.insert(user.clone(), new);
+                self.users.insert(user.clone(), new_user);
             }
             AuthChange::DeleteUser { user } => {
                 require(!self.enabled || user != ROOT, AuthError::RootRequired)?;
@@ -104,19 +104,22 @@ impl Auth {
             AuthChange::GrantPermission { role, permission } => {
                 let first = permission.keys.first();
                 require(!first.is_empty() && permission.keys.contains(first), AuthError::EmptyRange)?;
-                let granted = self.role(role)?;
-                match granted.iter_mut().find(|old| old.keys == permission.keys) {
-                    Some(old) => old.access = permission.access,
+                let permissions = self.role(role)?;
+                match permissions.iter_mut().find(|existing| existing.keys == permission.keys) {
+                    Some(existing) => existing.access = permission.access,
                     None => {
-                        let place = granted.partition_point(|old| old.keys.first() <= first);
-                        granted.insert(place, permission.clone());
+                        let index = permissions.partition_point(|existing| existing.keys.first() <= first);
+                        permissions.insert(index, permission.clone());
                     }
                 }
             }
             AuthChange::RevokePermission { role, keys } => {
-                let granted = self.role(role)?;
-                require(granted.iter().any(|old| old.keys == *keys), AuthError::PermissionNotGranted)?;
-                granted.retain(|old| old.keys != *keys);
+                let permissions = self.role(role)?;
+                require(
+                    permissions.iter().any(|existing| existing.keys == *keys),
+                    AuthError::PermissionNotGranted,
+                )?;
+                permissions.retain(|existing| existing.keys != *keys);
             }
         }
         self.revision = revision;

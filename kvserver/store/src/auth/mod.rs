@@ -48,8 +48,13 @@ pub struct Auth {
 
 impl Default for Auth {
     fn default() -> Auth {
-        let (users, roles, token_key) = Default::default();
-        Auth { enabled: false, revision: 1, users, roles, token_key }
+        Auth {
+            enabled: false,
+            revision: 1,
+            users: BTreeMap::new(),
+            roles: BTreeMap::new(),
+            token_key: Secret::default(),
+        }
     }
 }
 
