@@ -1,8 +1,9 @@
-//! Server startup errors.
+//! Server startup errors, and conversions from other errors.
 
+use kv_cluster::protocol::NodeError;
 use std::io;
 
-/// Why a server did not start.
+/// Why a server did not start, or has failed since.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data directory cannot be used.
@@ -22,7 +23,12 @@ pub enum StartError {
     Other(String),
 }
 
-/// Returns a function that wraps an I/O error as "cannot `what`: cause".
-pub(crate) fn failed_to(what: impl std::fmt::Display) -> impl FnOnce(io::Error) -> StartError {
-    move |why| StartError::Other(format!("cannot {what}: {why}"))
+/// Turns an error or a message into the error for an invalid request.
+pub(crate) fn invalid(error: impl ToString) -> NodeError {
+    NodeError::Invalid(error.to_string())
+}
+
+/// Returns a function that wraps an I/O error as "cannot `action`: cause".
+pub(crate) fn failed_to(action: impl std::fmt::Display) -> impl FnOnce(io::Error) -> StartError {
+    move |error| StartError::Other(format!("cannot {action}: {error}"))
 }

@@ -46,11 +46,11 @@ impl Handle {
         client: Client,
         request: NodeRpcRequest,
     ) -> Result<NodeRpcResponse, RpcError> {
-        let (asker, answer) = oneshot::channel();
-        let gone =
+        let (sender, receiver) = oneshot::channel();
+        let stopped_error =
             || RpcError::Server(ServerError::new(ErrorKind::NotConnected, "the server has stopped".into()));
-        self.0.send((client, request, asker)).map_err(|_| gone())?;
-        answer.await.map_err(|_| gone())
+        self.0.send((client, request, sender)).map_err(|_| stopped_error())?;
+        receiver.await.map_err(|_| stopped_error())
     }
 }
 
@@ -59,10 +59,10 @@ pub struct Node {
     handle: Handle,
     metrics: Arc<Metrics>,
     address: SocketAddr,
-    more: mpsc::UnboundedSender<TcpListener>,
+    added_sockets: mpsc::UnboundedSender<TcpListener>,
     etcd: mpsc::UnboundedSender<TcpListener>,
     stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<Result<(), String>>>,
+    thread: Option<JoinHandle<Result<(), StartError>>>,
 }
 
 impl Node {
@@ -73,33 +73,38 @@ impl Node {
     pub fn start(settings: Settings) -> Result<Node, StartError> {
         // Validate the settings before anything is written.
         settings.check()?;
-        let (to, questions) = mpsc::unbounded_channel();
-        let (more, sockets) = AddedSockets::channel();
+        let (handle, requests) = mpsc::unbounded_channel();
+        let (added_sockets, sockets) = AddedSockets::channel();
         let (etcd, etcd_sockets) = AddedSockets::channel();
         let (stop, stopped) = oneshot::channel();
-        let (listens, started) = std::sync::mpsc::channel();
+        let (startup_sender, startup_receiver) = std::sync::mpsc::channel();
         let name = settings.me.to_string();
         let metrics = Arc::<Metrics>::default();
-        let measured = metrics.clone();
+        let thread_metrics = metrics.clone();
         let run = move || {
-            let questions = Rc::new(Mutex::new(questions));
-            run(&settings, measured, Channels { questions, sockets, etcd: etcd_sockets, stopped }, &listens)
+            let requests = Rc::new(Mutex::new(requests));
+            run(
+                &settings,
+                thread_metrics,
+                Channels { requests, sockets, etcd: etcd_sockets, stopped },
+                &startup_sender,
+            )
         };
         let thread = std::thread::Builder::new().name(name).spawn(run);
-        let thread =
-            thread.map_err(|why| StartError::Other(format!("cannot start the server's thread: {why}")))?;
-        match started.recv() {
+        let thread = thread
+            .map_err(|error| StartError::Other(format!("cannot start the server's thread: {error}")))?;
+        match startup_receiver.recv() {
             Ok(Ok(address)) => Ok(Node {
-                handle: Handle(to),
+                handle: Handle(handle),
                 metrics,
                 address,
-                more,
+                added_sockets,
                 etcd,
                 stop: Some(stop),
                 thread: Some(thread),
             }),
-            Ok(Err(why)) => Err(why),
-            Err(_) => Err(StartError::Other(thread_result(thread.join()).err().unwrap_or_default())),
+            Ok(Err(error)) => Err(error),
+            Err(_) => Err(thread_result(thread.join()).err().unwrap_or(StartError::Other(String::new()))),
         }
     }
 
@@ -130,7 +135,7 @@ impl Node {
 
     /// Returns a channel for adding peer and client sockets, for example when the host name resolves to a new address.
     pub fn sockets(&self) -> mpsc::UnboundedSender<TcpListener> {
-        self.more.clone()
+        self.added_sockets.clone()
     }
 
     /// Returns a channel for adding etcd client sockets.
@@ -149,21 +154,13 @@ impl Node {
     /// Shuts the server down cleanly. Blocks until all accepted data is durable.
     ///
     /// # Errors
-    /// Returns the error message if the server had already failed.
-    pub fn stop(mut self) -> Result<(), String> {
+    /// Returns the reason if the server had already failed.
+    pub fn stop(mut self) -> Result<(), StartError> {
         self.request_stop();
         self.join()
     }
 
-    /// Blocks until the server stops.
-    ///
-    /// # Errors
-    /// Returns the error message if the server failed.
-    pub fn wait(mut self) -> Result<(), String> {
-        self.join()
-    }
-
-    fn join(&mut self) -> Result<(), String> {
+    fn join(&mut self) -> Result<(), StartError> {
         self.thread.take().map_or(Ok(()), |thread| thread_result(thread.join()))
     }
 }
@@ -175,6 +172,6 @@ impl Drop for Node {
     }
 }
 
-fn thread_result(joined: std::thread::Result<Result<(), String>>) -> Result<(), String> {
-    joined.unwrap_or_else(|panic| Err(labrpc::panic_message(&*panic).to_owned()))
+fn thread_result(result: std::thread::Result<Result<(), StartError>>) -> Result<(), StartError> {
+    result.unwrap_or_else(|panic| Err(StartError::Other(labrpc::panic_message(&*panic).to_owned())))
 }

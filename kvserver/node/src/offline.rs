@@ -92,10 +92,10 @@ fn make_folder_with_mode(data: &Path, mode: u32) -> io::Result<()> {
     if data.exists() {
         return Ok(());
     }
-    let above = data.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    make_folder_with_mode(above, 0o777)?;
+    let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    make_folder_with_mode(parent, 0o777)?;
     fs::DirBuilder::new().mode(mode).create(data)?;
-    let owner = above.metadata()?;
+    let owner = parent.metadata()?;
     if data.metadata()?.uid() == owner.uid() {
         Ok(())
     } else {

@@ -26,8 +26,8 @@ fn name<'a>(client: &Client, caller: &'a Caller) -> Cow<'a, str> {
 }
 
 /// Returns an error's message without its advice.
-fn reason(why: &impl ToString) -> String {
-    why.to_string().split(". ").next().unwrap_or_default().to_owned()
+fn reason(error: &impl ToString) -> String {
+    error.to_string().split(". ").next().unwrap_or_default().to_owned()
 }
 
 pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: &Result<T, NodeError>) {
@@ -35,7 +35,7 @@ pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: 
         Ok(_) => write(client, &name(client, caller), action, "ok"),
         // The client repeats the request until it is complete.
         Err(NodeError::UnderWay) => {}
-        Err(why) => write(client, &name(client, caller), action, &reason(why)),
+        Err(error) => write(client, &name(client, caller), action, &reason(error)),
     }
 }
 
@@ -46,31 +46,35 @@ pub(super) async fn unless_cancelled<T>(
     action: Option<&str>,
     request: impl Future<Output = T>,
 ) -> T {
-    struct Guard<'a>(&'a Client, &'a Caller, Option<&'a str>);
+    struct Guard<'a> {
+        client: &'a Client,
+        caller: &'a Caller,
+        action: Option<&'a str>,
+    }
 
     impl Drop for Guard<'_> {
         fn drop(&mut self) {
-            if let Some(action) = self.2 {
-                write(self.0, &name(self.0, self.1), action, &reason(&NodeError::Unknown));
+            if let Some(action) = self.action {
+                write(self.client, &name(self.client, self.caller), action, &reason(&NodeError::Unknown));
             }
         }
     }
 
-    let mut guard = Guard(client, caller, action);
+    let mut guard = Guard { client, caller, action };
     let result = request.await;
-    guard.2 = None;
+    guard.action = None;
     result
 }
 
-pub(super) fn failed_login(client: &Client, user: &str, why: AuthError) {
-    write(client, user, "log in", &reason(&why));
+pub(super) fn failed_login(client: &Client, user: &str, error: AuthError) {
+    write(client, user, "log in", &reason(&error));
 }
 
 pub(super) fn former_member(client: &Client) {
     write(client, &name(client, &Caller::Anonymous), "log in", "not a member");
 }
 
-pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<'_>, why: AuthError) {
+pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<'_>, error: AuthError) {
     let action = match requirement {
         Requirement::Keys(Access::Read, keys) => format!("read {}", describe(keys)),
         Requirement::Keys(_, keys) => format!("write {}", describe(keys)),
@@ -82,7 +86,7 @@ pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<
             "administer".to_owned()
         }
     };
-    write(client, &name(client, caller), &action, &reason(&why));
+    write(client, &name(client, caller), &action, &reason(&error));
 }
 
 pub(super) fn record_outcome(
@@ -96,7 +100,7 @@ pub(super) fn record_outcome(
         Ok(KvOutcome::Failed {}) => reason(&AuthError::PermissionDenied),
         Ok(KvOutcome::Unknown {}) => reason(&NodeError::Unknown),
         Ok(_) => "ok".to_owned(),
-        Err(why) => reason(why),
+        Err(error) => reason(error),
     };
     write(client, &name(client, caller), action, &result);
 }
@@ -109,8 +113,8 @@ pub(super) fn record_command(
 ) {
     let (done, result) = match result {
         Ok(Ok(answer)) => (Some(&answer.done), format!("ok at revision {}", answer.revision)),
-        Ok(Err(why)) => (None, reason(why)),
-        Err(why) => (None, reason(why)),
+        Ok(Err(error)) => (None, reason(error)),
+        Err(error) => (None, reason(error)),
     };
     let action = describe_command(command, done);
     if !action.is_empty() {
@@ -146,12 +150,15 @@ fn describe_operation(operation: &Operation, done: Option<&Done>) -> String {
             branch
                 .iter()
                 .zip(answers)
-                .map(|(one, answer)| describe_operation(one, Some(&answer.done)))
+                .map(|(operation, answer)| describe_operation(operation, Some(&answer.done)))
                 .collect()
         }
-        (Operation::Txn(txn), _) => {
-            txn.success.iter().chain(&txn.failure).map(|one| describe_operation(one, None)).collect()
-        }
+        (Operation::Txn(txn), _) => txn
+            .success
+            .iter()
+            .chain(&txn.failure)
+            .map(|operation| describe_operation(operation, None))
+            .collect(),
     };
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
 }

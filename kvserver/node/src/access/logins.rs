@@ -34,7 +34,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// How long an attempt waits for earlier ones.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 /// How long attempts are remembered.
-const MEMORY: Duration = Duration::from_secs(600);
+const ATTEMPT_TTL: Duration = Duration::from_secs(600);
 
 /// The time without a failure after which the pauses start over.
 const QUIET_PERIOD: Duration = Duration::from_secs(60);
@@ -57,7 +57,7 @@ struct Attempts {
     failures: Cell<Failures>,
     /// The last correct password. HTTP clients send their password with every request.
     verified: Cell<Option<Fingerprint>>,
-    wrong: RefCell<VecDeque<Fingerprint>>,
+    wrong_passwords: RefCell<VecDeque<Fingerprint>>,
 }
 
 /// A name and a password to verify.
@@ -70,20 +70,20 @@ pub(super) struct Claim {
 
 impl Claim {
     /// Returns the ways to read a login. Clients split `name:password` at the first colon, which may be part of the name.
-    pub(super) fn all(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
-        let joined = format!("{name}:{password}");
+    pub(super) fn candidates(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
+        let combined = format!("{name}:{password}");
         let claim = |colon: usize| {
-            let name = &joined[..colon];
+            let name = &combined[..colon];
             Claim {
                 name: name.to_owned(),
-                password: joined[colon + 1..].to_owned(),
+                password: combined[colon + 1..].to_owned(),
                 user: auth.users.get(name).cloned(),
             }
         };
-        let colons = joined.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
-        let known: Vec<Claim> =
-            colons.filter(|colon| auth.users.contains_key(&joined[..*colon])).map(claim).collect();
-        if known.is_empty() { vec![claim(name.len())] } else { known }
+        let colons = combined.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
+        let claims: Vec<Claim> =
+            colons.filter(|colon| auth.users.contains_key(&combined[..*colon])).map(claim).collect();
+        if claims.is_empty() { vec![claim(name.len())] } else { claims }
     }
 }
 
@@ -100,8 +100,12 @@ pub(crate) struct Logins {
 
 impl Default for Logins {
     fn default() -> Logins {
-        let (attempts, tokens) = Default::default();
-        Logins { attempts, tokens, hashing: Semaphore::new(MAX_HASHES), fingerprint_key: random_bytes() }
+        Logins {
+            attempts: RefCell::default(),
+            tokens: RefCell::default(),
+            hashing: Semaphore::new(MAX_HASHES),
+            fingerprint_key: random_bytes(),
+        }
     }
 }
 
@@ -111,7 +115,10 @@ fn hash(password: &str) -> Secret<Bytes> {
 }
 
 impl Logins {
-    async fn off_thread<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    async fn run_off_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
         let _permit = self.hashing.acquire().await;
         run_blocking(work).await.ok()
     }
@@ -122,18 +129,18 @@ impl Logins {
             return Err(AuthError::PasswordTooLong);
         }
         // This fails only while the server is shutting down.
-        self.off_thread(move || hash(&password)).await.ok_or(AuthError::TooManyAttempts)
+        self.run_off_thread(move || hash(&password)).await.ok_or(AuthError::TooManyAttempts)
     }
 
     /// Returns the user of the first claim whose password is correct.
     pub(super) async fn verify_any(
         &self,
-        from: Option<IpAddr>,
+        address: Option<IpAddr>,
         claims: &[Claim],
     ) -> Result<Caller, AuthError> {
         let mut result = Err(AuthError::LoginFailed);
         for claim in claims {
-            result = self.verify_password(from, claim).await;
+            result = self.verify_password(address, claim).await;
             if result.is_ok() {
                 break;
             }
@@ -141,14 +148,14 @@ impl Logins {
         result
     }
 
-    async fn verify_password(&self, from: Option<IpAddr>, claim: &Claim) -> Result<Caller, AuthError> {
+    async fn verify_password(&self, address: Option<IpAddr>, claim: &Claim) -> Result<Caller, AuthError> {
         let Claim { name, password, user } = claim;
-        let stored =
+        let stored_hash =
             user.as_ref().map(|user| user.password.clone().ok_or(AuthError::NoPassword)).transpose()?;
-        let stored = stored.map(|Secret(hash)| hash);
-        let attempts = self.attempts((from, user.is_some().then(|| name.clone())));
-        let fingerprint = HMAC::mac(labrpc::encode(&(&stored, name, password)), self.fingerprint_key);
-        let is_repeated = || attempts.wrong.borrow().contains(&fingerprint);
+        let stored_hash = stored_hash.map(|Secret(hash)| hash);
+        let attempts = self.attempts((address, user.is_some().then(|| name.clone())));
+        let fingerprint = HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
+        let is_repeated = || attempts.wrong_passwords.borrow().contains(&fingerprint);
         let turn = if is_repeated() {
             None
         } else {
@@ -159,29 +166,31 @@ impl Logins {
             sleep(FIRST_PAUSE).await;
             return Err(AuthError::LoginFailed);
         };
-        let before = attempts.failures.get();
-        let count = if before.last.elapsed() < QUIET_PERIOD { before.count } else { 0 };
+        let previous = attempts.failures.get();
+        let count = if previous.last.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
         if let Some(doublings) = count.checked_sub(FREE_FAILURES + 1) {
-            sleep_until(before.last + MAX_PAUSE.min(FIRST_PAUSE * (1 << doublings.min(16)))).await;
+            sleep_until(previous.last + MAX_PAUSE.min(FIRST_PAUSE * (1 << doublings.min(16)))).await;
         }
         // The failure is counted first, because the client may hang up instead of waiting for it.
         attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
         if attempts.verified.get() != Some(fingerprint) {
             let password = password.clone();
-            let matches = self.off_thread(move || match stored {
-                Some(stored) => bcrypt::verify(password, &String::from_utf8_lossy(&stored)).unwrap_or(false),
+            let is_match = self.run_off_thread(move || match stored_hash {
+                Some(stored_hash) => {
+                    bcrypt::verify(password, &String::from_utf8_lossy(&stored_hash)).unwrap_or(false)
+                }
                 // An unknown user takes as long as a wrong password.
                 None => std::hint::black_box(hash(&password)).0.is_empty(),
             });
-            if matches.await != Some(true) {
-                let mut wrong = attempts.wrong.borrow_mut();
-                wrong.push_front(fingerprint);
-                wrong.truncate(MAX_WRONG_PASSWORDS);
+            if is_match.await != Some(true) {
+                let mut wrong_passwords = attempts.wrong_passwords.borrow_mut();
+                wrong_passwords.push_front(fingerprint);
+                wrong_passwords.truncate(MAX_WRONG_PASSWORDS);
                 return Err(AuthError::LoginFailed);
             }
             attempts.verified.set(Some(fingerprint));
         }
-        attempts.failures.set(before);
+        attempts.failures.set(previous);
         Ok(Caller::User {
             name: name.clone(),
             password_revision: user.as_ref().map(|user| user.password_revision),
@@ -189,18 +198,18 @@ impl Logins {
     }
 
     fn attempts(&self, source: Source) -> Rc<Attempts> {
-        let mut all = self.attempts.borrow_mut();
-        if all.len() == all.capacity() && !all.contains_key(&source) {
-            all.retain(|_, attempts| attempts.last_use.get().elapsed() < MEMORY);
+        let mut by_source = self.attempts.borrow_mut();
+        if by_source.len() == by_source.capacity() && !by_source.contains_key(&source) {
+            by_source.retain(|_, attempts| attempts.last_use.get().elapsed() < ATTEMPT_TTL);
         }
         let now = Instant::now();
-        let attempts = all.entry(source).or_insert_with(|| {
+        let attempts = by_source.entry(source).or_insert_with(|| {
             Rc::new(Attempts {
                 turn: Mutex::default(),
                 last_use: Cell::new(now),
                 failures: Cell::new(Failures { count: 0, last: now }),
                 verified: Cell::default(),
-                wrong: RefCell::default(),
+                wrong_passwords: RefCell::default(),
             })
         });
         attempts.last_use.set(now);

@@ -44,10 +44,10 @@ impl Session {
         let change = match request {
             AuthRequest::WhoAmI => {
                 return Ok(AuthResponse::Caller(
-                    caller.name().filter(|_| self.is_enabled()).map(str::to_owned),
+                    caller.name().filter(|_| self.is_auth_enabled()).map(str::to_owned),
                 ));
             }
-            AuthRequest::Login if !self.is_enabled() => return Err(AuthError::NotEnabled.into()),
+            AuthRequest::Login if !self.is_auth_enabled() => return Err(AuthError::NotEnabled.into()),
             // A token that could be exchanged for a new one would never expire.
             AuthRequest::Login if !matches!(self.client.credentials, Some(Credentials::Password(..))) => {
                 return Err(NodeError::Invalid(
@@ -59,8 +59,8 @@ impl Session {
                 return Ok(AuthResponse::Token(token.unwrap_or_default()));
             }
             AuthRequest::Overview => {
-                let only = self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
-                let overview = self.with_store(|store| overview(store.auth(), only));
+                let viewer = self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
+                let overview = self.with_store(|store| overview(store.auth(), viewer));
                 return Ok(AuthResponse::Overview(overview.unwrap_or_default()));
             }
             AuthRequest::Enable | AuthRequest::Change(AuthChange::Enable { .. }) => {
@@ -77,21 +77,22 @@ impl Session {
         };
         let action = audit::describe_change(&change);
         let request = self.node.router.execute_as(&caller, Command::Auth(change));
-        let result = self.lift(audit::unless_cancelled(&self.client, &caller, Some(&action), request).await);
+        let result = self
+            .lift_auth_error(audit::unless_cancelled(&self.client, &caller, Some(&action), request).await);
         audit::record(&self.client, &caller, &action, &result);
         result.map(|_| AuthResponse::Done)
     }
 }
 
-/// Returns all users and roles, or `only` those of one caller.
-fn overview(auth: &Auth, only: Option<&Caller>) -> Overview {
-    let users = auth.users.iter().filter(|(name, _)| only.is_none_or(|caller| caller.name() == Some(name)));
+/// Returns all users and roles, or only those of `viewer`.
+fn overview(auth: &Auth, viewer: Option<&Caller>) -> Overview {
+    let users = auth.users.iter().filter(|(name, _)| viewer.is_none_or(|caller| caller.name() == Some(name)));
     let users = users.map(|(name, user)| {
         (name.clone(), UserInfo { roles: user.roles.clone(), password: user.password.is_some() })
     });
     let mut overview = Overview { enabled: auth.enabled, users: users.collect(), roles: auth.roles.clone() };
     overview
         .roles
-        .retain(|role, _| only.is_none() || overview.users.values().any(|user| user.roles.contains(role)));
+        .retain(|role, _| viewer.is_none() || overview.users.values().any(|user| user.roles.contains(role)));
     overview
 }

@@ -22,7 +22,7 @@ use labrpc::LocalBoxFuture;
 use raft::core::{Index, Server};
 use tarpc::context::Context;
 
-fn reading(keys: &Keys) -> Requirement<'_> {
+fn read_access(keys: &Keys) -> Requirement<'_> {
     Requirement::Keys(Access::Read, keys)
 }
 
@@ -43,8 +43,9 @@ impl Session {
     /// with `etcdctl member add`, or by listing it in the settings of a cluster that is being restored.
     fn is_expected(&self, server: Server, address: &str) -> bool {
         let node = &self.node;
-        let is_listed = node.settings.members.get(&server).is_some_and(|listed| listed == address);
-        let is_restored = is_listed && !node.admission.book.initial_members.contains(&server);
+        let is_listed =
+            node.settings.members.get(&server).is_some_and(|listed_address| listed_address == address);
+        let is_restored = is_listed && !node.admission.address_book.initial_members.contains(&server);
         node.admission.tls.is_none()
             && (is_restored || node.members.announcements().added_at(address) == Some(server))
     }
@@ -58,13 +59,13 @@ impl Session {
     }
 
     /// Returns a description of a write if the audit log records writes.
-    fn audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
+    fn if_audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
         self.node.settings.audit.then(describe).flatten()
     }
 
     /// Reports a denial in the same way, whether the server or the store has noticed it.
-    pub(super) fn lift<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
-        if let Ok(Err(Refusal::Auth(why))) = result { Err(self.error(why)) } else { result }
+    pub(super) fn lift_auth_error<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
+        if let Ok(Err(Refusal::Auth(error))) = result { Err(self.error(error)) } else { result }
     }
 }
 
@@ -77,7 +78,7 @@ impl NodeRpc for Session {
             return self.guard_read(requirement, Box::pin(self.node.router.operate_as(&caller, call))).await;
         }
         let caller = self.authorize_write(requirement).await?;
-        let action = self.audited(|| audit::describe_call(&call));
+        let action = self.if_audited(|| audit::describe_call(&call));
         let result = match Box::pin(self.node.router.operate_as(&caller, call)).await {
             Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }) if !key.first().is_empty() => {
                 Err(self
@@ -86,15 +87,25 @@ impl NodeRpc for Session {
             result => result,
         };
         if let Some(action) = action {
-            audit::record_outcome(&self.client, &caller, &action, result.as_ref().map(|done| &done.outcome));
+            audit::record_outcome(
+                &self.client,
+                &caller,
+                &action,
+                result.as_ref().map(|result| &result.outcome),
+            );
         }
         result
     }
 
-    async fn read(self, context: Context, key: String, how: Consistency) -> Result<ReadValue, NodeError> {
+    async fn read(
+        self,
+        context: Context,
+        key: String,
+        consistency: Consistency,
+    ) -> Result<ReadValue, NodeError> {
         self.guard_read(
-            reading(&Keys::One(key.as_str().into())),
-            Box::pin(self.node().read(context, key, how)),
+            read_access(&Keys::One(key.as_str().into())),
+            Box::pin(self.node().read(context, key, consistency)),
         )
         .await
     }
@@ -104,11 +115,15 @@ impl NodeRpc for Session {
         context: Context,
         prefix: String,
         after: Option<String>,
-        most: u32,
-        how: Consistency,
+        limit: u32,
+        consistency: Consistency,
     ) -> Result<Page, NodeError> {
         let keys = keys_with_prefix(prefix.as_bytes());
-        self.guard_read(reading(&keys), Box::pin(self.node().list(context, prefix, after, most, how))).await
+        self.guard_read(
+            read_access(&keys),
+            Box::pin(self.node().list(context, prefix, after, limit, consistency)),
+        )
+        .await
     }
 
     async fn pairs(
@@ -117,21 +132,24 @@ impl NodeRpc for Session {
         prefix: Bytes,
         after: Option<Bytes>,
         limit: u32,
-        how: Consistency,
+        consistency: Consistency,
     ) -> Result<Pairs, NodeError> {
-        let (all, is_get) = (keys_with_prefix(&prefix), limit == 1 && after.is_none() && !prefix.is_empty());
-        let read = self.node().pairs(context, prefix.clone(), after, limit, how);
+        let prefix_keys = keys_with_prefix(&prefix);
+        let is_get = limit == 1 && after.is_none() && !prefix.is_empty();
+        let read = self.node().pairs(context, prefix.clone(), after, limit, consistency);
         if !is_get {
-            return self.guard_read(reading(&all), read).await;
+            return self.guard_read(read_access(&prefix_keys), read).await;
         }
         // Clients read a single key as the first one with that prefix, so the permission for that key is enough.
         let key = Keys::One(prefix);
-        let mut found = self.guard_read(reading(&key), read).await?;
-        if self.is_enabled() && self.permits(&self.authorize(reading(&key)).await?, reading(&all)).is_err() {
-            found.pairs.retain(|pair| key.contains(&pair.key));
-            found.more = false;
+        let mut page = self.guard_read(read_access(&key), read).await?;
+        if self.is_auth_enabled()
+            && self.permits(&self.authorize(read_access(&key)).await?, read_access(&prefix_keys)).is_err()
+        {
+            page.pairs.retain(|pair| key.contains(&pair.key));
+            page.more = false;
         }
-        Ok(found)
+        Ok(page)
     }
 
     async fn pairs_at(
@@ -139,18 +157,19 @@ impl NodeRpc for Session {
         context: Context,
         prefix: Bytes,
         after: Option<Bytes>,
-        at: Revision,
+        revision: Revision,
     ) -> StoreResult<Pairs> {
         let keys = keys_with_prefix(&prefix);
         if self.with_store(|store| store.auth().is_used()) == Some(true) {
             // The read itself does not need the leader.
             self.catch_up().await?;
         }
-        self.guard_read(reading(&keys), Box::pin(self.node().pairs_at(context, prefix, after, at))).await
+        self.guard_read(read_access(&keys), Box::pin(self.node().pairs_at(context, prefix, after, revision)))
+            .await
     }
 
-    async fn find(self, context: Context, read: Read, how: Consistency) -> StoreResult<Answer> {
-        self.guard_read(reading(&read.keys.clone()), self.node().find(context, read, how)).await
+    async fn find(self, context: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
+        self.guard_read(read_access(&read.keys.clone()), self.node().find(context, read, consistency)).await
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
@@ -159,21 +178,22 @@ impl NodeRpc for Session {
                 return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
             }
             // etcd reports an invalid request first.
-            (Err(denied), Command::Do(operation)) => {
-                return operation.check().map_or_else(|why| Ok(Err(why)), |()| Err(denied));
+            (Err(denial), Command::Do(operation)) => {
+                return operation.check().map_or_else(|error| Ok(Err(error)), |()| Err(denial));
             }
             (caller, _) => caller?,
         };
-        let audited = self.audited(|| Some(command.clone()));
-        let action = audited.as_ref().map(|command| audit::describe_command(command, None));
-        let again = self.has_unused_credentials(&caller).then(|| command.clone());
+        let audited_command = self.if_audited(|| Some(command.clone()));
+        let action = audited_command.as_ref().map(|command| audit::describe_command(command, None));
+        let retry = self.has_unused_credentials(&caller).then(|| command.clone());
         let request = Box::pin(self.node.router.execute_as(&caller, command));
-        let result =
-            self.lift(audit::unless_cancelled(&self.client, &caller, action.as_deref(), request).await);
-        if let (Err(NodeError::Auth(_)), Some(command)) = (&result, again) {
+        let result = self.lift_auth_error(
+            audit::unless_cancelled(&self.client, &caller, action.as_deref(), request).await,
+        );
+        if let (Err(NodeError::Auth(_)), Some(command)) = (&result, retry) {
             return self.execute_again(context, command).await;
         }
-        if let Some(command) = audited {
+        if let Some(command) = audited_command {
             audit::record_command(&self.client, &caller, &command, &result);
         }
         result
@@ -186,21 +206,21 @@ impl NodeRpc for Session {
         from: Option<Revision>,
         within_ms: u64,
     ) -> StoreResult<Events> {
-        let mut caller = self.authorize(reading(&keys)).await?;
+        let mut caller = self.authorize(read_access(&keys)).await?;
         let from = Some(Box::pin(self.node.router.watch_start(from)).await?);
         loop {
             let may_retry = self.has_unused_credentials(&caller);
             let events = Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
             let is_denied = matches!(events, Ok(Err(Refusal::Auth(_))));
             if !(is_denied && may_retry || self.has_left()) {
-                return self.lift(events);
+                return self.lift_auth_error(events);
             }
-            caller = self.authorize(reading(&keys)).await?;
+            caller = self.authorize(read_access(&keys)).await?;
         }
     }
 
     async fn renew(self, context: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
-        if self.is_enabled() {
+        if self.is_auth_enabled() {
             // A renewal is not in the log.
             self.catch_up().await?;
         }
@@ -250,11 +270,11 @@ impl NodeRpc for Session {
         context: Context,
         server: Server,
         address: Option<String>,
-        instead_of: Option<Server>,
+        replaces: Option<Server>,
     ) -> Result<(), NodeError> {
         let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
-        let join = Box::pin(self.node().join(context, server, address, instead_of));
-        let action = match instead_of {
+        let join = Box::pin(self.node().join(context, server, address, replaces));
+        let action = match replaces {
             None if is_expected => return join.await,
             None => format!("add server {server}"),
             Some(old) => format!("replace server {old} with {server}"),
@@ -282,9 +302,9 @@ impl NodeRpc for Session {
         Box::pin(self.node().may_stop(context, server)).await
     }
 
-    async fn bootstrap(self, context: Context, without: Vec<Server>) -> Result<(), NodeError> {
+    async fn bootstrap(self, context: Context, excluded: Vec<Server>) -> Result<(), NodeError> {
         self.authorize(Requirement::Root).await?;
-        Box::pin(self.node().bootstrap(context, without)).await
+        Box::pin(self.node().bootstrap(context, excluded)).await
     }
 
     async fn finalize_upgrade(self, context: Context) -> Result<bool, NodeError> {
@@ -329,7 +349,7 @@ impl NodeRpc for Session {
 
     async fn lease(self, context: Context) -> Lease {
         let lease = self.node().lease(context).await;
-        if self.is_enabled() && self.authorize(Requirement::Login).await.is_ok() {
+        if self.is_auth_enabled() && self.authorize(Requirement::Login).await.is_ok() {
             self.client_ids.borrow_mut().insert(lease.client_id);
         }
         lease
@@ -344,7 +364,7 @@ impl NodeRpc for Session {
 
     async fn give_back(self, context: Context, lease: Lease) {
         // Returning another client's ID would give it two owners.
-        if self.client_ids.borrow_mut().remove(&lease.client_id) || !self.is_enabled() {
+        if self.client_ids.borrow_mut().remove(&lease.client_id) || !self.is_auth_enabled() {
             self.node().give_back(context, lease).await;
         }
     }
@@ -353,11 +373,12 @@ impl NodeRpc for Session {
 /// This protocol is the labs', and has no error for a denial. The operation fails, and the client can ask why.
 impl Handlers for Session {
     async fn request(&self, request: Request) -> Response {
-        let (server, key) = (&self.node.router.engine, Keys::One(request.call.key().into()));
+        let server = &self.node.router.engine;
+        let key = Keys::One(request.call.key().into());
         // Only the log can tell whether a write is a retry of one that was allowed.
         let is_get = request.call.is_get();
         let caller = if is_get {
-            self.authorize(reading(&key)).await
+            self.authorize(read_access(&key)).await
         } else {
             self.authorize_write(Requirement::Login).await
         };
@@ -371,7 +392,7 @@ impl Handlers for Session {
                 return server.deny(&request, Response::Done(outcome));
             }
         };
-        let action = self.audited(|| audit::describe_call(&request.call));
+        let action = self.if_audited(|| audit::describe_call(&request.call));
         let response = server.request_as(&caller, request).await;
         match (&response, action) {
             (Response::Done(outcome), Some(action)) => {

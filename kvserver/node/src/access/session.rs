@@ -77,17 +77,17 @@ impl Session {
 
     /// Redeems a join token.
     pub(crate) async fn enroll(&self, request: &EnrollmentRequest) -> Result<Enrollment, NodeError> {
-        let enrolled = self.node.issuer.redeem(request).await;
+        let enrollment = self.node.issuer.redeem(request).await;
         let server =
-            enrolled.as_ref().map(|enrolled| format!(" for {}", enrolled.server)).unwrap_or_default();
-        audit::record(&self.client, &Caller::Anonymous, &format!("use a join token{server}"), &enrolled);
-        enrolled
+            enrollment.as_ref().map(|enrollment| format!(" for {}", enrollment.server)).unwrap_or_default();
+        audit::record(&self.client, &Caller::Anonymous, &format!("use a join token{server}"), &enrollment);
+        enrollment
     }
 
     /// Reserves a client ID, unless the client is better off with another server.
     pub(crate) fn reserve(&self) -> Option<Reservation> {
         let status = self.node.health.status();
-        if !status.ready || status.removed || self.node.admission.book.stage() == Stage::Excluded {
+        if !status.ready || status.removed || self.node.admission.address_book.stage() == Stage::Excluded {
             return None;
         }
         let reservation = Reservation { lease: self.node.router.client_ids.lease(), status };
@@ -103,15 +103,15 @@ impl Session {
 
     /// Calls `f` with this server's store. Returns `None` for the lab service, which has no users.
     pub(super) fn with_store<T>(&self, f: impl FnOnce(&Store) -> T) -> Option<T> {
-        let Backend::Store(server) = &self.node.router.engine.backend else { return None };
-        Some(server.replica.with_machine(|machine| f(&machine.store.store)))
+        let Backend::Store(store_server) = &self.node.router.engine.backend else { return None };
+        Some(store_server.with_store(f))
     }
 
     fn with_auth<T>(&self, f: impl FnOnce(&Auth) -> T) -> Option<T> {
         self.with_store(|store| f(store.auth()))
     }
 
-    pub(super) fn is_enabled(&self) -> bool {
+    pub(super) fn is_auth_enabled(&self) -> bool {
         self.with_auth(|auth| auth.enabled) == Some(true)
     }
 
@@ -122,23 +122,23 @@ impl Session {
 
     /// Like [`catch_up`](Self::catch_up), but does not wait for an election.
     async fn refresh(&self) -> Result<(), NodeError> {
-        let server = &self.node.router.engine;
-        match server.backend {
+        let engine = &self.node.router.engine;
+        match engine.backend {
             Backend::Lab(_) => Ok(()),
-            Backend::Store(_) if server.raft().state().leader_id.is_none() => Err(NodeError::NoLeader),
+            Backend::Store(_) if engine.raft().state().leader_id.is_none() => Err(NodeError::NoLeader),
             Backend::Store(_) => self.catch_up().await,
         }
     }
 
     async fn identify(&self) -> Result<Caller, AuthError> {
-        let State { client, login, .. } = &*self.0;
+        let State { client, login, .. } = &**self;
         if client.credentials.is_some()
             && self.with_auth(|auth| auth.is_used() && !auth.enabled) == Some(true)
         {
             // Authentication may have just been enabled through another server.
             let _ = self.refresh().await;
         }
-        let is_enabled = self.is_enabled();
+        let is_enabled = self.is_auth_enabled();
         let Some(credentials) = client.credentials.as_ref().filter(|_| is_enabled) else {
             return match &client.channel {
                 Channel::Server => Ok(Caller::Server),
@@ -160,12 +160,13 @@ impl Session {
                 .with_auth(|auth| logins.verify_token(auth, &token.0))
                 .unwrap_or(Err(AuthError::InvalidToken))?,
             Credentials::Password(name, password) => {
-                let claims = self.with_auth(|auth| Claim::all(auth, name, &password.0)).unwrap_or_default();
+                let claims =
+                    self.with_auth(|auth| Claim::candidates(auth, name, &password.0)).unwrap_or_default();
                 // An unknown name may be a password that was typed into the wrong field.
-                let known = claims.iter().find(|claim| claim.user.is_some());
-                let shown = known.map_or("(unknown)", |claim| &claim.name);
-                let verified = logins.verify_any(client.address.map(|at| at.ip()), &claims).await;
-                verified.inspect_err(|why| audit::failed_login(client, shown, *why))?
+                let known_claim = claims.iter().find(|claim| claim.user.is_some());
+                let logged_name = known_claim.map_or("(unknown)", |claim| &claim.name);
+                let result = logins.verify_any(client.address.map(|address| address.ip()), &claims).await;
+                result.inspect_err(|error| audit::failed_login(client, logged_name, *error))?
             }
         };
         Ok(login.get_or_init(|| caller).clone())
@@ -173,7 +174,7 @@ impl Session {
 
     async fn identify_server(&self, certificate: &PeerCertificate) -> Result<Caller, AuthError> {
         let admission = &self.node.admission;
-        if !admission.is_own(certificate) {
+        if !admission.is_own_certificate(certificate) {
             // The server may have just been removed. Its status requests must work without a leader.
             let _ = self.refresh().await;
         }
@@ -199,12 +200,12 @@ impl Session {
 
     /// Returns a function that tells whether a stream that starts now has lost the identity with which it started.
     pub(crate) fn watch_identity(&self) -> impl Fn() -> bool {
-        let was_enabled = self.is_enabled();
+        let was_enabled = self.is_auth_enabled();
         let keeps_identity = || match &self.client.channel {
             Channel::Certificate(name) => self.with_auth(|auth| auth.users.contains_key(name)) == Some(true),
             channel => matches!(channel, Channel::Server | Channel::ServerCertificate(_)),
         };
-        move || self.has_left() || (!was_enabled && self.is_enabled() && !keeps_identity())
+        move || self.has_left() || (!was_enabled && self.is_auth_enabled() && !keeps_identity())
     }
 
     pub(super) fn permits(&self, caller: &Caller, requirement: Requirement<'_>) -> Result<(), AuthError> {
@@ -222,7 +223,7 @@ impl Session {
 
     /// Returns the caller if that takes no waiting.
     fn known_caller(&self) -> Option<Caller> {
-        let State { client, login, .. } = &*self.0;
+        let State { client, login, .. } = &**self;
         self.with_auth(|auth| match (&client.credentials, &client.channel) {
             (None, Channel::Plain) => Some(Caller::Anonymous),
             (None, Channel::Certificate(name)) => {
@@ -240,18 +241,18 @@ impl Session {
         let version = self.with_auth(Auth::version);
         let mut caller = match self.identify().await {
             Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),
-            refused => refused,
+            result => result,
         };
         self.refresh().await?;
         if self.with_auth(Auth::version) != version {
             caller = self.identify().await;
         }
-        let caller = caller.map_err(|why| self.error(why))?;
-        if let Err(why) = self.permits(&caller, requirement) {
+        let caller = caller.map_err(|error| self.error(error))?;
+        if let Err(error) = self.permits(&caller, requirement) {
             if self.node.settings.audit {
-                audit::denied(&self.client, &caller, requirement, why);
+                audit::denied(&self.client, &caller, requirement, error);
             }
-            return Err(self.error(why));
+            return Err(self.error(error));
         }
         Ok(caller)
     }
@@ -271,7 +272,7 @@ impl Session {
     /// whether a server's certificate still belongs to a member, so a leader must confirm that first.
     pub(super) async fn authorize_write(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
         if let Channel::ServerCertificate(certificate) = &self.client.channel
-            && !self.node.admission.is_own(certificate)
+            && !self.node.admission.is_own_certificate(certificate)
         {
             Box::pin(self.refresh()).await?;
         }
@@ -294,7 +295,7 @@ impl Session {
     }
 
     /// Returns an error that this client can decode.
-    pub(super) fn error(&self, why: AuthError) -> NodeError {
-        if self.is_legacy { NodeError::Invalid(why.to_string()) } else { why.into() }
+    pub(super) fn error(&self, error: AuthError) -> NodeError {
+        if self.is_legacy { NodeError::Invalid(error.to_string()) } else { error.into() }
     }
 }

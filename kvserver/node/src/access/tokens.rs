@@ -73,8 +73,10 @@ mod tests {
 
     #[test]
     fn a_token_outlives_its_hour_only_while_it_is_used() {
-        let (auth, minutes) = (with_key("key"), |count: u64| Duration::from_secs(60 * count));
-        let (Secret(token), mut tokens) = (issue(&auth, &ann(), minutes(0)), Tokens::default());
+        let auth = with_key("key");
+        let minutes = |count: u64| Duration::from_secs(60 * count);
+        let Secret(token) = issue(&auth, &ann(), minutes(0));
+        let mut tokens = Tokens::default();
         for now in [59, 63, 67] {
             assert_eq!(tokens.verify(&auth, &token, minutes(now)), Ok(ann()));
         }
@@ -84,13 +86,16 @@ mod tests {
 
     #[test]
     fn only_unchanged_tokens_signed_with_the_current_key_are_valid() {
-        let (auth, now, mut tokens) = (with_key("key"), Duration::ZERO, Tokens::default());
+        let auth = with_key("key");
+        let now = Duration::ZERO;
+        let mut tokens = Tokens::default();
         let Secret(token) = issue(&auth, &ann(), now);
-        for place in 0..token.len() {
-            let other = if &token[place..=place] == "A" { "B" } else { "A" };
-            for changed in [token[..place].to_owned(), [&token[..place], other, &token[place + 1..]].concat()]
+        for index in 0..token.len() {
+            let replacement = if &token[index..=index] == "A" { "B" } else { "A" };
+            for tampered in
+                [token[..index].to_owned(), [&token[..index], replacement, &token[index + 1..]].concat()]
             {
-                assert!(tokens.verify(&auth, &changed, now).is_err(), "{changed}");
+                assert!(tokens.verify(&auth, &tampered, now).is_err(), "{tampered}");
             }
         }
         assert!(tokens.verify(&auth, &token, now).is_ok());

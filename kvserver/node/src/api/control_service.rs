@@ -19,15 +19,15 @@ use tarpc::server::Serve;
 
 impl ControlRpc for NodeService {
     async fn view(self, _: Context) -> ClusterView {
-        let Admission { book, disks, .. } = &*self.admission;
+        let Admission { address_book, disks, .. } = &*self.admission;
         let members = self.router.engine.raft().members().all();
-        let places = book.entries().into_iter().filter(|(server, _)| members.contains(server));
+        let entries = address_book.entries().into_iter().filter(|(server, _)| members.contains(server));
         ClusterView {
-            created: !matches!(book.stage(), Stage::New | Stage::Joining),
-            initial_members: book.initial_members.clone(),
-            places: places.map(|(server, place)| (server, place.address)).collect(),
-            disks: disks.all(book.me()),
-            cluster: book.cluster.clone(),
+            created: !matches!(address_book.stage(), Stage::New | Stage::Joining),
+            initial_members: address_book.initial_members.clone(),
+            addresses: entries.map(|(server, entry)| (server, entry.address)).collect(),
+            disks: disks.all(address_book.me()),
+            cluster: address_book.cluster.clone(),
         }
     }
 
@@ -36,7 +36,7 @@ impl ControlRpc for NodeService {
     }
 
     async fn service(self, _: Context) -> Service {
-        self.admission.book.service
+        self.admission.address_book.service
     }
 
     async fn may_return(
@@ -44,9 +44,9 @@ impl ControlRpc for NodeService {
         _: Context,
         server: Server,
         identity: ServerIdentity,
-        past: DiskHistory,
+        history: DiskHistory,
     ) -> Result<(), Refusal> {
-        self.admission.check(server, &identity, Some(&past), None, CHECK_TIMEOUT * 3 / 4).await
+        self.admission.check(server, &identity, Some(&history), None, CHECK_TIMEOUT * 3 / 4).await
     }
 
     async fn confirmed(self, _: Context, server: Server, identity: DiskIdentity, index: Index) {

@@ -38,29 +38,36 @@ pub(crate) struct Health {
 
 impl Health {
     pub(crate) fn status(&self) -> NodeStatus {
-        let (server, book) = (&self.router.engine, &self.peers.admission.book);
+        let server = &self.router.engine;
+        let address_book = &self.peers.admission.address_book;
         let wal = &server.wal;
         let raft = server.raft();
-        let (state, heard, space) = (raft.state(), raft.heard(), wal.space());
-        let leads = state.role == Role::Leader;
+        let state = raft.state();
+        let progress = raft.heard();
+        let space = wal.space();
+        let is_leader = state.role == Role::Leader;
         let members = raft.members();
         let member = |server: Server| {
-            let me = server == self.peers.me;
-            let matched = if me { Some(state.last_index) } else { heard.get(&server).map(|it| it.matched) };
-            let place = book.entry(server);
+            let is_self = server == self.peers.me;
+            let matched = if is_self {
+                Some(state.last_index)
+            } else {
+                progress.get(&server).map(|progress| progress.matched)
+            };
+            let entry = address_book.entry(server);
             Member {
                 server,
-                address: place.as_ref().map(|place| place.address.clone()).unwrap_or_default(),
-                http: place.and_then(|place| place.http),
+                address: entry.as_ref().map(|entry| entry.address.clone()).unwrap_or_default(),
+                http: entry.and_then(|entry| entry.http),
                 votes: members.is_voter(server),
-                heard_ms: if me { Some(0) } else { self.router.last_contact_ms(server) },
-                matched: matched.filter(|_| leads || me),
+                heard_ms: if is_self { Some(0) } else { self.router.last_contact_ms(server) },
+                matched: matched.filter(|_| is_leader || is_self),
                 refused: self.peers.refusals.borrow().get(&server).cloned(),
             }
         };
         let keys = server.with_data(|machine| machine.count());
         NodeStatus {
-            cluster: book.cluster.clone(),
+            cluster: address_book.cluster.clone(),
             server: self.peers.me,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             incarnation: wal.incarnation(),
@@ -80,7 +87,7 @@ impl Health {
             members: members.all().into_iter().map(member).collect(),
             changing: self.members.is_changing(&members),
             removed: self.router.is_removed(),
-            founders: book.initial_members.clone(),
+            founders: address_book.initial_members.clone(),
         }
     }
 
@@ -104,14 +111,14 @@ impl Health {
 
     /// Logs every problem that persists. Problems that disappear within a few seconds are ignored.
     pub(crate) async fn log_problems(self: Rc<Self>) {
-        let mut since = BTreeMap::new();
+        let mut failure_counts = BTreeMap::new();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let checks = self.checks().into_iter().filter_map(|check| Some((check.name, check.problem?)));
-            let now: BTreeMap<String, String> = checks.collect();
-            since.retain(|name, _| now.contains_key(name));
-            for (name, problem) in now {
-                let failures = since.entry(name).or_insert(0);
+            let problems: BTreeMap<String, String> = checks.collect();
+            failure_counts.retain(|name, _| problems.contains_key(name));
+            for (name, problem) in problems {
+                let failures = failure_counts.entry(name).or_insert(0);
                 *failures += 1;
                 if *failures == FAILURES_BEFORE_LOG {
                     tracing::warn!("{problem}");
@@ -121,16 +128,16 @@ impl Health {
     }
 
     fn membership_problem(&self) -> Option<String> {
-        let book = &self.peers.admission.book;
-        match book.stage() {
-            Stage::New => Some(book.wait_reason.borrow().clone()),
+        let address_book = &self.peers.admission.address_book;
+        match address_book.stage() {
+            Stage::New => Some(address_book.wait_reason.borrow().clone()),
             Stage::Joining => Some("this server has not been promoted to voter yet".to_owned()),
             Stage::Checking | Stage::Returning => Some(JUST_STARTED.to_owned()),
-            Stage::Excluded => Some(book.excluded.borrow().clone()),
-            Stage::Member if *book.removed.borrow() => Some(format!(
+            Stage::Excluded => Some(address_book.exclusion_reason.borrow().clone()),
+            Stage::Member if *address_book.removed.borrow() => Some(format!(
                 "{0} has been removed from the cluster; stop it and delete its data, or add it again with \
                  `kv cluster join {0}`",
-                book.me()
+                address_book.me()
             )),
             Stage::Member => None,
         }
@@ -138,46 +145,47 @@ impl Health {
 
     /// Returns why there is no leader, as far as this server can tell.
     fn leader_problem(&self) -> Option<String> {
-        let (raft, book) = (&self.peers.raft, &self.peers.admission.book);
+        let raft = &self.peers.raft;
+        let address_book = &self.peers.admission.address_book;
         // A server that is not a member yet does not need a leader.
-        if raft.state().leader_id.is_some() || book.stage() != Stage::Member {
+        if raft.state().leader_id.is_some() || address_book.stage() != Stage::Member {
             return None;
         }
-        let (members, refusals) = (raft.members(), self.peers.refusals.borrow());
-        let lately =
+        let members = raft.members();
+        let refusals = self.peers.refusals.borrow();
+        let is_responsive =
             |voter: &Server| self.router.last_contact_ms(*voter).is_some_and(|ms| ms <= MAX_SILENCE_MS);
         let others = members.voters().iter().filter(|voter| **voter != self.peers.me);
-        let missed: Vec<Server> =
-            others.copied().filter(|other| refusals.contains_key(other) || !lately(other)).collect();
-        let mut why = "there is no leader".to_owned();
-        for (other, refusal) in missed.iter().filter_map(|other| Some((other, refusals.get(other)?))) {
-            why +=
-                &format!(". {} and {other} are refusing each other's connections: {refusal}", self.peers.me);
+        let missing: Vec<Server> =
+            others.copied().filter(|peer| refusals.contains_key(peer) || !is_responsive(peer)).collect();
+        let mut message = "there is no leader".to_owned();
+        for (peer, refusal) in missing.iter().filter_map(|peer| Some((peer, refusals.get(peer)?))) {
+            message +=
+                &format!(". {} and {peer} are refusing each other's connections: {refusal}", self.peers.me);
         }
-        if missed.len() * 2 >= members.voters().len() {
-            why += &format!(
+        if missing.len() * 2 >= members.voters().len() {
+            message += &format!(
                 ". There is no quorum without {}. Start the missing servers with the data directories they last \
                  used. If those are lost for good, use `kvserver recover` to create a new cluster from this \
                  server's data, or `kv --consistency stale export` to export its keys",
-                format_servers(&missed)
+                format_servers(&missing)
             );
         }
-        Some(why)
+        Some(message)
     }
 
     fn lag_problem(&self) -> Option<String> {
-        let server = &self.router.engine;
-        let state = server.raft().state();
+        let engine = &self.router.engine;
+        let state = engine.raft().state();
         if state.leader_id.is_none() || state.role == Role::Leader {
             return None;
         }
-        if !Handlers::status(server).ready() {
+        if !Handlers::status(engine).ready() {
             return Some("this server has not caught up since it started".to_owned());
         }
-        let since = server.meter.caught_up_at.get().unwrap_or(self.started).elapsed();
-        (since > MAX_LAG_TIME).then(|| {
-            format!("this server has been lagging behind the commit index for {} s", since.as_secs())
-        })
+        let lag = engine.meter.caught_up_at.get().unwrap_or(self.started).elapsed();
+        (lag > MAX_LAG_TIME)
+            .then(|| format!("this server has been lagging behind the commit index for {} s", lag.as_secs()))
     }
 
     fn disk_problem(&self) -> Option<String> {
@@ -194,20 +202,21 @@ impl Health {
 
     /// Warns before a certificate expires, because other servers then refuse new connections.
     fn check_certificate(&self) -> Option<Check> {
-        let ends = self.peers.admission.tls.as_ref()?.expiry();
-        let (what, end) = if ends.authority < ends.certificate {
-            ("the cluster's CA certificate", ends.authority)
+        let expiry = self.peers.admission.tls.as_ref()?.expiry();
+        let (subject, expires_at) = if expiry.authority < expiry.certificate {
+            ("the cluster's CA certificate", expiry.authority)
         } else {
-            ("this server's certificate", ends.certificate)
+            ("this server's certificate", expiry.certificate)
         };
-        let left = end.duration_since(UNIX_EPOCH + labrpc::system::unix_time()).unwrap_or_default();
-        let problem = if left.is_zero() {
-            Some(format!("{what} has expired, so no new connections are possible; replace it"))
+        let remaining =
+            expires_at.duration_since(UNIX_EPOCH + labrpc::system::unix_time()).unwrap_or_default();
+        let problem = if remaining.is_zero() {
+            Some(format!("{subject} has expired, so no new connections are possible; replace it"))
         } else {
-            let days = left.as_secs() / SECONDS_PER_DAY;
+            let days = remaining.as_secs() / SECONDS_PER_DAY;
             (days < CERTIFICATE_WARNING_DAYS)
-                .then(|| format!("{what} expires in {days} days; replace it before then"))
+                .then(|| format!("{subject} expires in {days} days; replace it before then"))
         };
-        Some(Check { name: "certificate".to_owned(), problem, harmless: !left.is_zero() })
+        Some(Check { name: "certificate".to_owned(), problem, harmless: !remaining.is_zero() })
     }
 }

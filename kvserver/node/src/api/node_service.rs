@@ -19,7 +19,7 @@ use kv_cluster::protocol::{
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::Caller;
-use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Revision};
+use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Revision, Store};
 use kvclient::protocol::{KvCall, Refusal, Response};
 use labrpc::context;
 use raft::core::{Index, Server};
@@ -63,9 +63,10 @@ impl NodeRpc for NodeService {
     }
 
     async fn read(self, _: Context, key: String, consistency: Consistency) -> Result<ReadValue, NodeError> {
-        let here = |machine: &dyn DataView, how| ReadValue { value: machine.value(&key), how };
-        let there = async |peer: &Peer| peer.node.read(context(), key.clone(), consistency).await;
-        self.router.route_read(consistency, here, there).await
+        let read_local =
+            |machine: &dyn DataView, read_info| ReadValue { value: machine.value(&key), how: read_info };
+        let read_remote = async |peer: &Peer| peer.node.read(context(), key.clone(), consistency).await;
+        self.router.route_read(consistency, read_local, read_remote).await
     }
 
     async fn list(
@@ -73,14 +74,15 @@ impl NodeRpc for NodeService {
         _: Context,
         prefix: String,
         after: Option<String>,
-        most: u32,
+        limit: u32,
         consistency: Consistency,
     ) -> Result<Page, NodeError> {
-        let here = |machine: &dyn DataView, how| page(machine, &prefix, after.as_deref(), most, how);
-        let there = async |peer: &Peer| {
-            peer.node.list(context(), prefix.clone(), after.clone(), most, consistency).await
+        let read_local =
+            |machine: &dyn DataView, read_info| page(machine, &prefix, after.as_deref(), limit, read_info);
+        let read_remote = async |peer: &Peer| {
+            peer.node.list(context(), prefix.clone(), after.clone(), limit, consistency).await
         };
-        self.router.route_read(consistency, here, there).await
+        self.router.route_read(consistency, read_local, read_remote).await
     }
 
     async fn pairs(
@@ -91,16 +93,16 @@ impl NodeRpc for NodeService {
         limit: u32,
         consistency: Consistency,
     ) -> Result<Pairs, NodeError> {
-        let here = |machine: &dyn DataView, how| pairs(machine, &prefix, after.as_deref(), limit, how);
+        let read_local =
+            |machine: &dyn DataView, read_info| pairs(machine, &prefix, after.as_deref(), limit, read_info);
         // With the lab service, the leader serves the read. That service stores only text, and its leader may be
         // running an earlier version.
-        let there = async |peer: &Peer| {
+        let read_remote = async |peer: &Peer| {
             let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-            let listed =
-                peer.node.list(context(), text(&prefix), after.as_ref().map(text), limit, consistency);
-            Ok(listed.await?.map(Pairs::from))
+            let page = peer.node.list(context(), text(&prefix), after.as_ref().map(text), limit, consistency);
+            Ok(page.await?.map(Pairs::from))
         };
-        self.router.route_read(consistency, here, there).await
+        self.router.route_read(consistency, read_local, read_remote).await
     }
 
     async fn pairs_at(
@@ -112,17 +114,15 @@ impl NodeRpc for NodeService {
     ) -> StoreResult<Pairs> {
         let store = self.router.store()?;
         // The revision's data never changes, so only a server that does not have it yet needs the leader.
-        if store.replica.with_machine(|machine| machine.store.store.revision()) < revision {
+        if store.with_store(Store::revision) < revision {
             self.router.latest().await?;
         }
-        let how = ReadInfo {
+        let read_info = ReadInfo {
             consistency: Consistency::Strong,
             index: self.router.engine.applied(),
             age_ms: Some(0),
         };
-        Ok(store
-            .replica
-            .with_machine(|machine| pairs_at(&machine.store.store, &prefix, after.as_deref(), revision, how)))
+        Ok(store.with_store(|store| pairs_at(store, &prefix, after.as_deref(), revision, read_info)))
     }
 
     async fn status(self, _: Context) -> NodeStatus {
@@ -146,9 +146,9 @@ impl NodeRpc for NodeService {
         _: Context,
         server: Server,
         address: Option<String>,
-        instead_of: Option<Server>,
+        replaces: Option<Server>,
     ) -> Result<(), NodeError> {
-        self.members.add_member(server, address, instead_of).await
+        self.members.add_member(server, address, replaces).await
     }
 
     async fn leave(self, _: Context, server: Server) -> Result<(), NodeError> {
@@ -163,13 +163,13 @@ impl NodeRpc for NodeService {
         self.members.permit_stop(server).await
     }
 
-    async fn bootstrap(self, _: Context, without: Vec<Server>) -> Result<(), NodeError> {
-        create_without(&self.admission.book, without.into_iter().collect()).await
+    async fn bootstrap(self, _: Context, excluded: Vec<Server>) -> Result<(), NodeError> {
+        create_without(&self.admission.address_book, excluded.into_iter().collect()).await
     }
 
     async fn leases(self, _: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
         let store = self.router.latest().await?;
-        Ok(store.replica.with_machine(|machine| machine.store.store.leases().collect()))
+        Ok(store.with_store(|store| store.leases().collect()))
     }
 
     async fn finalize_upgrade(self, _: Context) -> Result<bool, NodeError> {
@@ -178,8 +178,8 @@ impl NodeRpc for NodeService {
 
     async fn find(self, _: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
         let store = self.router.store()?;
-        if let Some(known) = self.router.disk_fallback(consistency).await?
-            && let DiskMachine::Store(log) = &known.0
+        if let Some(on_disk) = self.router.disk_fallback(consistency).await?
+            && let DiskMachine::Store(log) = &on_disk.0
         {
             return Ok(log.machine.store.read(&read));
         }
@@ -187,7 +187,7 @@ impl NodeRpc for NodeService {
         if consistency != Consistency::Stale {
             self.router.latest().await?;
         }
-        Ok(store.replica.with_machine(|machine| machine.store.store.read(&read)))
+        Ok(store.with_store(|store| store.read(&read)))
     }
 
     async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
@@ -205,35 +205,27 @@ impl NodeRpc for NodeService {
     }
 
     async fn renew(self, _: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
-        self.router
-            .store()?
-            .leases
-            .renew(leases, self.router.deadline())
-            .await
-            .map_err(|_| NodeError::NoLeader)
+        let store = self.router.store()?;
+        store.leases.renew(leases, self.router.deadline()).await.map_err(|_| NodeError::NoLeader)
     }
 
     async fn backup(self, _: Context, next: Option<(u64, u64)>) -> Result<Option<BackupPart>, NodeError> {
         let store = self.router.store()?;
-        let (number, had) = match next {
+        let (backup_id, parts_received) = match next {
             Some(next) => next,
             None => {
                 self.router.latest().await?;
-                let number = self.router.host.draw(1..=u64::MAX);
-                self.router.backups.begin(store, number)?;
-                (number, 0)
+                let backup_id = self.router.host.draw(1..=u64::MAX);
+                self.router.backups.begin(store, backup_id)?;
+                (backup_id, 0)
             }
         };
-        self.router.backups.next(store, number, had)
+        self.router.backups.next(store, backup_id, parts_received)
     }
 
     async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError> {
-        self.router
-            .store()?
-            .leases
-            .remaining(lease, self.router.deadline())
-            .await
-            .map_err(|_| NodeError::NoLeader)
+        let store = self.router.store()?;
+        store.leases.remaining(lease, self.router.deadline()).await.map_err(|_| NodeError::NoLeader)
     }
 
     async fn auth(self, _: Context, _: AuthRequest) -> Result<AuthResponse, NodeError> {
@@ -262,17 +254,15 @@ impl NodeRpc for NodeService {
     }
 
     async fn snapshot(self, _: Context) -> Result<Index, NodeError> {
-        let server = &self.router.engine;
-        let upto = server.raft().state().commit_index;
-        let taken = async {
-            while server.raft().snapshot_index() < upto {
+        let engine = &self.router.engine;
+        let commit_index = engine.raft().state().commit_index;
+        let snapshot_taken = async {
+            while engine.raft().snapshot_index() < commit_index {
                 self.snapshot_requested.send_replace(true);
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        match timeout(SNAPSHOT_TIMEOUT, taken).await.ok() {
-            Some(()) => Ok(server.raft().snapshot_index()),
-            None => Err(NodeError::Busy),
-        }
+        timeout(SNAPSHOT_TIMEOUT, snapshot_taken).await.map_err(|_| NodeError::Busy)?;
+        Ok(engine.raft().snapshot_index())
     }
 }

@@ -3,6 +3,7 @@
 //! Invariant: a token admits one machine, whichever servers it is presented to. The cluster stores only its hash.
 
 use crate::certificates::issuer::Issuer;
+use crate::error::invalid;
 use crate::membership::announcements::{Announcements, Invitation};
 use crate::secrets::random_bytes;
 use base64::Engine;
@@ -14,14 +15,14 @@ use kv_store::auth::Secret;
 use labrpc::system::unix_time;
 
 /// How long an expired token is remembered, so that the reason for refusing it can be given.
-const MEMORY_SECONDS: u64 = 7 * 86_400;
+const RETENTION_SECONDS: u64 = 7 * 86_400;
 
 fn fingerprint(Secret(secret): &Secret<[u8; 16]>) -> String {
     STANDARD.encode(hmac_sha256::Hash::hash(secret))
 }
 
-fn refusal(why: &str) -> NodeError {
-    NodeError::Invalid(format!("the join token {why}. Create a new one with `kv cluster token`"))
+fn refusal(reason: &str) -> NodeError {
+    NodeError::Invalid(format!("the join token {reason}. Create a new one with `kv cluster token`"))
 }
 
 impl Issuer {
@@ -61,14 +62,16 @@ impl Issuer {
     }
 
     pub(crate) async fn create_join_token(&self, seconds: u64) -> Result<JoinToken, NodeError> {
-        let authority =
-            self.shared_authority()?.0.anchor().map_err(|why| NodeError::Invalid(why.to_string()))?;
-        let (token, now) = (JoinToken { secret: Secret(random_bytes()), authority }, unix_time().as_secs());
-        self.update_latest(|all| {
+        let authority = self.shared_authority()?.0.anchor().map_err(invalid)?;
+        let token = JoinToken { secret: Secret(random_bytes()), authority };
+        let now = unix_time().as_secs();
+        self.update_latest(|announcements| {
             self.check_not_rotating()?;
-            all.invitations.retain(|_, old| old.expiry.saturating_add(MEMORY_SECONDS) > now);
+            announcements
+                .invitations
+                .retain(|_, invitation| invitation.expiry.saturating_add(RETENTION_SECONDS) > now);
             let invitation = Invitation { expiry: now.saturating_add(seconds), used: None };
-            all.invitations.insert(fingerprint(&token.secret), invitation);
+            announcements.invitations.insert(fingerprint(&token.secret), invitation);
             Ok(())
         })
         .await?;
@@ -80,25 +83,30 @@ impl Issuer {
         // Read the files first, so that a failure does not use up the token.
         let (authority, authority_key) = self.shared_authority()?;
         let authority = authority.certificate_pem();
-        let (hash, attempt) = (fingerprint(&request.secret), fingerprint(&request.attempt));
-        let redeem = |all: &mut Announcements| {
+        let hash = fingerprint(&request.secret);
+        let attempt = fingerprint(&request.attempt);
+        let redeem = |announcements: &mut Announcements| {
             self.check_not_rotating()?;
-            let next = match request.server {
-                Some(server) if server == self.settings.me || self.peers.admission.is_used(server) => Err(
-                    format!("ID {server} has already been used. Remove the ID, and the cluster assigns one"),
-                ),
+            let next_id = match request.server {
+                Some(server) if server == self.settings.me || self.peers.admission.is_used(server) => {
+                    Err(NodeError::Invalid(format!(
+                        "ID {server} has already been used. Remove the ID, and the cluster assigns one"
+                    )))
+                }
                 Some(server) => Ok(server),
-                None => all.next_id(self.peers.admission.book.servers()),
+                None => announcements.next_id(self.peers.admission.address_book.servers()).map_err(invalid),
             };
-            let invitation =
-                all.invitations.get_mut(&hash).ok_or_else(|| refusal("is unknown to this cluster"))?;
+            let invitation = announcements
+                .invitations
+                .get_mut(&hash)
+                .ok_or_else(|| refusal("is unknown to this cluster"))?;
             match &invitation.used {
-                Some((server, by)) if *by != attempt => {
+                Some((server, used_by)) if *used_by != attempt => {
                     Err(refusal(&format!("has already been used by {server}")))
                 }
                 _ if unix_time().as_secs() >= invitation.expiry => Err(refusal("has expired")),
                 Some((server, _)) => Ok(*server),
-                None => Ok(invitation.used.insert((next.map_err(NodeError::Invalid)?, attempt.clone())).0),
+                None => Ok(invitation.used.insert((next_id?, attempt.clone())).0),
             }
         };
         let server = self.update_latest(redeem).await?;

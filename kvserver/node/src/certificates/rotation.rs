@@ -7,6 +7,7 @@
 //! - No join token is valid during or after a rotation unless it was created after its end.
 
 use crate::certificates::issuer::Issuer;
+use crate::error::invalid;
 use crate::peers::connections::RESPONSE_TIMEOUT;
 use crate::requests::metadata::Metadata;
 use crate::storage::cluster_files::format_servers;
@@ -46,17 +47,13 @@ impl Metadata for Option<Rotation> {
 impl Rotation {
     fn step(&self, server: Server) -> Step {
         // A server that has joined since the end has never known the old CA.
-        let unlisted = if self.target == Step::Finished { Step::Finished } else { Step::NotStarted };
-        self.steps.get(&server).copied().unwrap_or(unlisted)
+        let default_step = if self.target == Step::Finished { Step::Finished } else { Step::NotStarted };
+        self.steps.get(&server).copied().unwrap_or(default_step)
     }
 
-    fn behind(&self, servers: &BTreeSet<Server>, step: Step) -> BTreeSet<Server> {
+    fn servers_behind(&self, servers: &BTreeSet<Server>, step: Step) -> BTreeSet<Server> {
         servers.iter().copied().filter(|server| self.step(*server) < step).collect()
     }
-}
-
-fn invalid(error: impl ToString) -> NodeError {
-    NodeError::Invalid(error.to_string())
 }
 
 impl Issuer {
@@ -64,7 +61,7 @@ impl Issuer {
     fn rotation_state(&self) -> Option<Rotation> {
         self.router
             .metadata::<Option<Rotation>>()
-            .filter(|state| state.cluster == self.peers.admission.book.cluster)
+            .filter(|state| state.cluster == self.peers.admission.address_book.cluster)
     }
 
     async fn latest_rotation(&self) -> Result<Option<Rotation>, NodeError> {
@@ -96,10 +93,10 @@ impl Issuer {
             RotationStatus { has_key: self.issuer_files().is_some(), ..RotationStatus::default() };
         if request != RotationRequest::Status {
             status.down = self.unresponsive(&members).await;
-            let up = &members - &status.down;
+            let responsive = &members - &status.down;
             match request {
-                RotationRequest::Start => self.start_rotation(&members, &up).await?,
-                _ => self.finish_rotation(&members, &up).await?,
+                RotationRequest::Start => self.start_rotation(&members, &responsive).await?,
+                _ => self.finish_rotation(&members, &responsive).await?,
             }
         }
         if let Some(state) = self.rotation_state() {
@@ -132,17 +129,17 @@ impl Issuer {
     async fn start_rotation(
         &self,
         members: &BTreeSet<Server>,
-        up: &BTreeSet<Server>,
+        responsive: &BTreeSet<Server>,
     ) -> Result<(), NodeError> {
         let current = self.latest_rotation().await?;
         if let Some(state) = current.as_ref().filter(|state| state.target < Step::Finished) {
             // Start over only if the key is lost with the few servers that have it. No client has been told about it then.
-            let is_established = 2 * state.behind(members, Step::TrustsBoth).len() < members.len();
+            let is_established = 2 * state.servers_behind(members, Step::TrustsBoth).len() < members.len();
             if is_established || self.obtain_authority(state).await.is_some() {
                 return Ok(());
             }
         }
-        for server in up {
+        for server in responsive {
             let obstacle = match self.peers.get(*server) {
                 Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
                     invalid(format!(
@@ -159,16 +156,17 @@ impl Issuer {
             }
         }
         let authority = Authority::generate(current_year()).map_err(invalid)?;
-        let new = Rotation {
-            cluster: self.peers.admission.book.cluster.clone(),
+        let rotation = Rotation {
+            cluster: self.peers.admission.address_book.cluster.clone(),
             certificate: authority.certificate_pem(),
             target: Step::TrustsBoth,
             steps: members.iter().map(|member| (*member, Step::NotStarted)).collect(),
         };
         let replace = |state: &mut Option<Rotation>| {
-            let is_first = state.as_ref().filter(|state| state.cluster == new.cluster) == current.as_ref();
+            let is_first =
+                state.as_ref().filter(|state| state.cluster == rotation.cluster) == current.as_ref();
             if is_first {
-                *state = Some(new.clone());
+                *state = Some(rotation.clone());
             }
             Ok::<_, NodeError>(is_first)
         };
@@ -182,14 +180,14 @@ impl Issuer {
     async fn finish_rotation(
         &self,
         members: &BTreeSet<Server>,
-        up: &BTreeSet<Server>,
+        responsive: &BTreeSet<Server>,
     ) -> Result<(), NodeError> {
         let state = self.latest_rotation().await?.ok_or_else(|| {
             invalid("cannot finish: the CA is not being replaced. Run `kv cluster rotate-ca` first")
         })?;
         let target = match state.target {
             Step::NotStarted | Step::TrustsBoth => {
-                let missing = state.behind(members, Step::TrustsBoth);
+                let missing = state.servers_behind(members, Step::TrustsBoth);
                 if !missing.is_empty() {
                     return Err(invalid(format!(
                         "cannot finish: the new CA has not reached {}, which would be locked out. Start or remove \
@@ -206,7 +204,7 @@ impl Issuer {
                 .await?;
                 Step::Switched
             }
-            Step::Switched if state.behind(up, Step::Switched).is_empty() => Step::Finished,
+            Step::Switched if state.servers_behind(responsive, Step::Switched).is_empty() => Step::Finished,
             Step::Switched | Step::Finished => return Ok(()),
         };
         self.update_rotation(&state, |state| state.target = state.target.max(target)).await
@@ -214,22 +212,22 @@ impl Issuer {
 
     /// Returns the new CA with its key, from this server's files or from another member.
     async fn obtain_authority(&self, state: &Rotation) -> Option<Authority> {
-        let matching = |key| Authority::from_pem(&state.certificate, key);
-        if let Some(authority) = self.authority().and_then(|own| matching(own.shareable_key()?)) {
+        let with_key = |key| Authority::from_pem(&state.certificate, key);
+        if let Some(authority) = self.authority().and_then(|authority| with_key(authority.shareable_key()?)) {
             return Some(authority);
         }
         let requests = self.peers.raft.members().all().into_iter().map(async |member| {
             let response =
                 timeout(RESPONSE_TIMEOUT, self.peers.get(member).ok()?.control.authority_key(context()));
-            matching(response.await.ok()?.ok()??)
+            with_key(response.await.ok()?.ok()??)
         });
         join_all(requests).await.into_iter().flatten().next()
     }
 
     async fn advance_files(&self, authority: Authority, step: Step) -> Result<(), NodeError> {
         let files = self.issuer_files().ok_or_else(|| invalid("this server does not have the CA's key"))?;
-        let written = labrpc::system::run_blocking(move || files.advance(&authority, step)).await;
-        written.map_err(invalid)?.map_err(invalid)
+        let result = labrpc::system::run_blocking(move || files.advance(&authority, step)).await;
+        result.map_err(invalid)?.map_err(invalid)
     }
 
     /// Keeps this server's files at the step that the cluster has reached.
@@ -272,9 +270,10 @@ impl Issuer {
         if !authority.is_generated() || authority.has_issued(&files.files.certificate) {
             return Ok(());
         }
-        let refusing: Vec<Server> = self.peers.refusals.borrow().keys().copied().collect();
+        let refusing_servers: Vec<Server> = self.peers.refusals.borrow().keys().copied().collect();
         let certificates =
-            join_all(refusing.iter().map(|server| self.peers.admission.fetch_certificate(*server))).await;
+            join_all(refusing_servers.iter().map(|server| self.peers.admission.fetch_certificate(*server)))
+                .await;
         if certificates.iter().flatten().any(|certificate| certificate.is_issued_by(&authority)) {
             self.advance_files(authority, Step::Switched).await?;
         }

@@ -1,5 +1,6 @@
 //! etcd's Auth service.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{keys, permission, permission_message};
 use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
 use crate::etcd::messages::{
@@ -8,16 +9,16 @@ use crate::etcd::messages::{
     AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserGrantRoleRequest, AuthUserRevokeRoleRequest,
     AuthUsersResponse, AuthenticateRequest, AuthenticateResponse,
 };
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
+use kv_cluster::protocol::NodeRpc;
 use kv_store::Requirement;
 use kv_store::auth::{Auth, AuthChange, AuthError, Secret};
 use labrpc::context;
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     /// Handles a method of the Auth service.
     pub(crate) async fn auth(
         &self,
@@ -52,16 +53,17 @@ impl<N: Node> ServerContext<N> {
             }
             "RoleGet" => {
                 let AuthRoleRequest { role } = requests.single().await?;
-                let found = self
+                let permissions = self
                     .read_auth(Requirement::RootOrRole(&role), |auth| auth.roles.get(&role).cloned())
                     .await?;
-                let perm = found.ok_or(AuthError::RoleNotFound)?.iter().map(permission_message).collect();
+                let perm =
+                    permissions.ok_or(AuthError::RoleNotFound)?.iter().map(permission_message).collect();
                 responses.send(AuthRoleGetResponse { header: header(), perm }).await
             }
             _ => {
                 self.authorize(Requirement::Root).await?;
                 let request = change(method, requests).await?;
-                cancellable(responses, async { Ok(self.node.clone().auth(context(), request).await?) })
+                cancellable(responses, async { Ok(self.session.clone().auth(context(), request).await?) })
                     .await?;
                 responses.send(Header { header: header() }).await
             }
@@ -79,8 +81,9 @@ impl<N: Node> ServerContext<N> {
     }
 
     async fn authenticate(&self, login: AuthenticateRequest) -> Result<AuthenticateResponse, Status> {
-        let node = self.node.with_credentials(Credentials::Password(login.name, Secret(login.password)));
-        let AuthResponse::Token(Secret(token)) = node.auth(context(), AuthRequest::Login).await? else {
+        let session =
+            self.session.with_credentials(Credentials::Password(login.name, Secret(login.password)));
+        let AuthResponse::Token(Secret(token)) = session.auth(context(), AuthRequest::Login).await? else {
             return Err(AuthError::LoginFailed.into());
         };
         Ok(AuthenticateResponse { header: self.current_header(), token })
@@ -133,8 +136,8 @@ async fn change(method: &str, mut requests: impl RequestStream) -> Result<AuthRe
         }
         "RoleGrantPermission" => {
             let AuthRoleGrantPermissionRequest { name, perm } = request!();
-            let given = perm.as_ref().and_then(permission);
-            let permission = given.ok_or(Status::invalid("etcdserver: permission not given"))?;
+            let parsed = perm.as_ref().and_then(permission);
+            let permission = parsed.ok_or(Status::invalid("etcdserver: permission not given"))?;
             AuthChange::GrantPermission { role: name, permission }
         }
         "RoleRevokePermission" => {
@@ -142,8 +145,8 @@ async fn change(method: &str, mut requests: impl RequestStream) -> Result<AuthRe
             AuthChange::RevokePermission { role, keys: keys(&key, &range_end) }
         }
         _ => {
-            let why = format!("unknown method {method} for service etcdserverpb.Auth");
-            return Err(Status::new(Code::Unimplemented, why));
+            let message = format!("unknown method {method} for service etcdserverpb.Auth");
+            return Err(Status::new(Code::Unimplemented, message));
         }
     }))
 }

@@ -58,38 +58,43 @@ const HUFFMAN_CODES: [(char, u16, u8); 19] = [
 
 /// Huffman-encodes a string and returns the bits.
 fn huffman_bits(text: &str) -> Vec<bool> {
-    let letter = |letter| {
+    let code_of = |character| {
         HUFFMAN_CODES
             .iter()
-            .find(|(one, ..)| *one == letter)
+            .find(|(known, ..)| *known == character)
             .expect("the table covers every character in the prefixes")
     };
     let bits = text
         .chars()
-        .map(letter)
-        .flat_map(|(_, code, length)| (0..*length).rev().map(move |place| code >> place & 1 == 1));
+        .map(code_of)
+        .flat_map(|(_, code, length)| (0..*length).rev().map(move |bit| code >> bit & 1 == 1));
     bits.collect()
 }
 
 static HUFFMAN_REPLACEMENTS: LazyLock<Vec<(Vec<bool>, Vec<bool>)>> = LazyLock::new(|| {
-    REPLACEMENTS.iter().map(|(wrong, right)| (huffman_bits(wrong), huffman_bits(right))).collect()
+    REPLACEMENTS
+        .iter()
+        .map(|(invalid, replacement)| (huffman_bits(invalid), huffman_bits(replacement)))
+        .collect()
 });
 
 fn repair_plain(value: &mut [u8]) {
-    for (wrong, right) in REPLACEMENTS {
-        if value.starts_with(wrong.as_bytes()) {
-            value[..right.len()].copy_from_slice(right.as_bytes());
+    for (invalid, replacement) in REPLACEMENTS {
+        if value.starts_with(invalid.as_bytes()) {
+            value[..replacement.len()].copy_from_slice(replacement.as_bytes());
         }
     }
 }
 
 fn repair_huffman(value: &mut [u8]) {
-    for (wrong, right) in &*HUFFMAN_REPLACEMENTS {
-        let bit = |place: usize| value.get(place / 8).is_some_and(|byte| byte >> (7 - place % 8) & 1 == 1);
-        if value.len() * 8 >= wrong.len() && wrong.iter().enumerate().all(|(place, is)| bit(place) == *is) {
-            for (place, is) in right.iter().enumerate() {
-                let mask = 1 << (7 - place % 8);
-                value[place / 8] = value[place / 8] & !mask | if *is { mask } else { 0 };
+    for (invalid, replacement) in &*HUFFMAN_REPLACEMENTS {
+        let bit = |index: usize| value.get(index / 8).is_some_and(|byte| byte >> (7 - index % 8) & 1 == 1);
+        if value.len() * 8 >= invalid.len()
+            && invalid.iter().enumerate().all(|(index, is_set)| bit(index) == *is_set)
+        {
+            for (index, is_set) in replacement.iter().enumerate() {
+                let mask = 1 << (7 - index % 8);
+                value[index / 8] = value[index / 8] & !mask | if *is_set { mask } else { 0 };
             }
         }
     }
@@ -98,12 +103,12 @@ fn repair_huffman(value: &mut [u8]) {
 /// Decodes an HPACK integer with a `prefix`-bit prefix. Also returns the remaining bytes.
 fn decode_integer(bytes: &mut [u8], prefix: u32) -> Option<(usize, &mut [u8])> {
     let (first, mut rest) = bytes.split_first_mut()?;
-    let most = (1 << prefix) - 1;
-    let mut number = usize::from(*first) & most;
-    if number == most {
+    let max_prefix_value = (1 << prefix) - 1;
+    let mut number = usize::from(*first) & max_prefix_value;
+    if number == max_prefix_value {
         for shift in (0..28).step_by(7) {
-            let (next, after) = rest.split_first_mut()?;
-            rest = after;
+            let (next, tail) = rest.split_first_mut()?;
+            rest = tail;
             number += usize::from(*next & 0x7f) << shift;
             if *next & 0x80 == 0 {
                 return Some((number, rest));
@@ -156,11 +161,11 @@ pub(crate) struct AuthorityRepair<S> {
     stream: S,
     buffer: Vec<u8>,
     /// The number of bytes already returned to the reader.
-    returned: usize,
+    returned_end: usize,
     /// The end of the checked bytes.
-    checked: usize,
+    checked_end: usize,
     /// The end of the bytes read.
-    read: usize,
+    read_end: usize,
     /// The number of upcoming bytes to pass through unchecked: the rest of a frame or of the preface.
     passthrough: usize,
 }
@@ -168,38 +173,46 @@ pub(crate) struct AuthorityRepair<S> {
 impl<S> AuthorityRepair<S> {
     /// Creates the stream. `buffer` contains the bytes already read, which are the start of the preface.
     pub(crate) fn new(stream: S, mut buffer: Vec<u8>) -> AuthorityRepair<S> {
-        let read = buffer.len();
+        let read_end = buffer.len();
         buffer.resize(FRAME_HEADER_BYTES + MAX_FRAME_BYTES + PREFACE.len(), 0);
-        let mut repairing =
-            AuthorityRepair { stream, buffer, returned: 0, checked: 0, read, passthrough: PREFACE.len() };
-        repairing.check_frames();
-        repairing
+        let mut repair = AuthorityRepair {
+            stream,
+            buffer,
+            returned_end: 0,
+            checked_end: 0,
+            read_end,
+            passthrough: PREFACE.len(),
+        };
+        repair.check_frames();
+        repair
     }
 
     /// Checks the bytes read so far, up to the last complete frame.
     fn check_frames(&mut self) {
-        while self.checked < self.read {
-            let rest = &mut self.buffer[self.checked..self.read];
+        while self.checked_end < self.read_end {
+            let rest = &mut self.buffer[self.checked_end..self.read_end];
             if self.passthrough > 0 {
-                let passed = self.passthrough.min(rest.len());
-                (self.passthrough, self.checked) = (self.passthrough - passed, self.checked + passed);
+                let skipped = self.passthrough.min(rest.len());
+                (self.passthrough, self.checked_end) =
+                    (self.passthrough - skipped, self.checked_end + skipped);
                 continue;
             }
             let Some((head, rest)) = rest.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else { return };
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
-            let (kind, flags) = (head[3], head[4]);
+            let kind = head[3];
+            let flags = head[4];
             if kind == HEADERS && length <= MAX_FRAME_BYTES {
                 let Some(headers) = rest.get_mut(..length) else { return };
-                let before = usize::from(flags & PADDED != 0) + if flags & PRIORITY != 0 { 5 } else { 0 };
+                let offset = usize::from(flags & PADDED != 0) + if flags & PRIORITY != 0 { 5 } else { 0 };
                 // Padding follows the headers.
                 let padding =
-                    if flags & PADDED != 0 { headers.first().map_or(0, |one| (*one).into()) } else { 0 };
-                if let Some(headers) = headers.get_mut(before..length.saturating_sub(padding)) {
+                    if flags & PADDED != 0 { headers.first().map_or(0, |byte| (*byte).into()) } else { 0 };
+                if let Some(headers) = headers.get_mut(offset..length.saturating_sub(padding)) {
                     repair_headers(headers);
                 }
-                self.checked += FRAME_HEADER_BYTES + length;
+                self.checked_end += FRAME_HEADER_BYTES + length;
             } else {
-                (self.checked, self.passthrough) = (self.checked + FRAME_HEADER_BYTES, length);
+                (self.checked_end, self.passthrough) = (self.checked_end + FRAME_HEADER_BYTES, length);
             }
         }
     }
@@ -209,27 +222,27 @@ impl<S: AsyncRead + Unpin> AsyncRead for AuthorityRepair<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        while this.returned == this.checked {
+        while this.returned_end == this.checked_end {
             // The remaining bytes are an incomplete frame; move them to the front so that the rest fits.
-            this.buffer.copy_within(this.checked..this.read, 0);
-            (this.returned, this.checked, this.read) = (0, 0, this.read - this.checked);
-            let mut more = ReadBuf::new(&mut this.buffer[this.read..]);
-            ready!(Pin::new(&mut this.stream).poll_read(context, &mut more))?;
-            let count = more.filled().len();
-            this.read += count;
+            this.buffer.copy_within(this.checked_end..this.read_end, 0);
+            (this.returned_end, this.checked_end, this.read_end) = (0, 0, this.read_end - this.checked_end);
+            let mut unfilled = ReadBuf::new(&mut this.buffer[this.read_end..]);
+            ready!(Pin::new(&mut this.stream).poll_read(context, &mut unfilled))?;
+            let count = unfilled.filled().len();
+            this.read_end += count;
             if count == 0 {
                 // The stream has ended, so the rest is passed on unchecked.
-                this.checked = this.read;
+                this.checked_end = this.read_end;
                 break;
             }
             this.check_frames();
         }
-        let length = into.remaining().min(this.checked - this.returned);
-        into.put_slice(&this.buffer[this.returned..this.returned + length]);
-        this.returned += length;
+        let length = buffer.remaining().min(this.checked_end - this.returned_end);
+        buffer.put_slice(&this.buffer[this.returned_end..this.returned_end + length]);
+        this.returned_end += length;
         Poll::Ready(Ok(()))
     }
 }
@@ -238,17 +251,17 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for AuthorityRepair<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        from: &[u8],
+        bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, from)
+        Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        from: &[io::IoSlice<'_>],
+        buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, from)
+        Pin::new(&mut self.stream).poll_write_vectored(context, buffers)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -277,7 +290,7 @@ mod tests {
         let mut bits = huffman_bits(text);
         // The last byte is padded with ones.
         bits.resize(bits.len().next_multiple_of(8), true);
-        let byte = |bits: &[bool]| bits.iter().fold(0, |byte, is| byte << 1 | u8::from(*is));
+        let byte = |bits: &[bool]| bits.iter().fold(0, |byte, is_set| byte << 1 | u8::from(*is_set));
         let bytes: Vec<u8> = bits.chunks(8).map(byte).collect();
         [&[0x80 | bytes.len() as u8], &bytes[..]].concat()
     }
@@ -289,19 +302,19 @@ mod tests {
 
     /// Returns the authorities that `h2` reads from two requests. The second one refers to the first one's authority in
     /// the header table.
-    async fn authorities(authority: &str, compress: bool, at_once: usize) -> Vec<String> {
+    async fn authorities(authority: &str, compress: bool, chunk_size: usize) -> Vec<String> {
         let (mut client, server) = real_tokio::io::duplex(1 << 16);
-        let post_to_x = [0x83, 0x86, 0x44, 2, b'/', b'x', 0x41];
-        let first = [&post_to_x[..], &encode_literal(authority, compress)].concat();
+        let request_prefix = [0x83, 0x86, 0x44, 2, b'/', b'x', 0x41];
+        let first = [&request_prefix[..], &encode_literal(authority, compress)].concat();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
         let sent = [PREFACE, &settings, &request(1, &first), &request(3, &[0x83, 0x86, 0xbf, 0xbe])].concat();
-        let calling = async {
-            for piece in sent.chunks(at_once) {
-                client.write_all(piece).await.expect("the server reads the data");
+        let send = async {
+            for chunk in sent.chunks(chunk_size) {
+                client.write_all(chunk).await.expect("the server reads the data");
                 tokio::task::yield_now().await;
             }
         };
-        let serving = async {
+        let receive = async {
             let mut connection = h2::server::handshake(AuthorityRepair::new(server, Vec::new()))
                 .await
                 .expect("the handshake succeeds");
@@ -313,21 +326,25 @@ mod tests {
             }
             seen
         };
-        futures::join!(calling, serving).1
+        futures::join!(send, receive).1
     }
 
     #[test]
     fn invalid_authorities_of_go_clients_are_repaired() {
         let runtime = real_tokio::runtime::Builder::new_current_thread().build().expect("the runtime starts");
-        for (sent, seen) in [
+        for (sent, expected) in [
             ("http://nina", "httpB..nina"),
             ("https://nina", "httpsB..nina"),
             ("#initially=[http://nina]", "+-nitially=[httpB..nina]"),
             ("nina", "nina"),
         ] {
-            for (compress, at_once) in [(true, 1 << 16), (true, 1), (false, 7)] {
-                let found = runtime.block_on(authorities(sent, compress, at_once));
-                assert_eq!(found, [seen, seen], "{sent}, compressed: {compress}, {at_once} bytes at a time");
+            for (compress, chunk_size) in [(true, 1 << 16), (true, 1), (false, 7)] {
+                let actual = runtime.block_on(authorities(sent, compress, chunk_size));
+                assert_eq!(
+                    actual,
+                    [expected, expected],
+                    "{sent}, compressed: {compress}, {chunk_size} bytes at a time"
+                );
             }
         }
     }

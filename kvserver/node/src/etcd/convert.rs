@@ -39,7 +39,7 @@ pub(crate) fn permission_message(auth::Permission { access, keys }: &auth::Permi
         Keys::Range(_, end) => Bytes::from_owner(end.clone()),
         Keys::From(_) => Bytes::from_static(&[0]),
     };
-    let number = ACCESS.iter().position(|known| known == access).unwrap_or_default() as i32;
+    let number = ACCESS.iter().position(|kind| kind == access).unwrap_or_default() as i32;
     Permission { permType: number, key: Bytes::from_owner(keys.first().clone()), range_end }
 }
 
@@ -60,7 +60,7 @@ impl ToOperation for RangeRequest {
 
 /// Converts a range request to a store read.
 pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
-    let given = |revision: Revision| (revision != 0).then_some(revision);
+    let non_zero = |revision: Revision| (revision != 0).then_some(revision);
     let field = match range.sort_target {
         1 => Field::Version,
         2 => Field::Created,
@@ -68,15 +68,15 @@ pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
         4 => Field::Value,
         _ => Field::Key,
     };
-    let falls = range.sort_order == 2;
+    let is_descending = range.sort_order == 2;
     Ok(Read {
         keys: required_keys(&range.key, &range.range_end)?,
         revision: Some(range.revision).filter(|revision| *revision > 0),
         limit: u64::try_from(range.limit).ok().filter(|limit| *limit > 0),
         // The store returns pairs in key order anyway.
-        order: (field != Field::Key || falls).then_some((field, falls)),
-        modified: (given(range.min_mod_revision), given(range.max_mod_revision)),
-        created: (given(range.min_create_revision), given(range.max_create_revision)),
+        order: (field != Field::Key || is_descending).then_some((field, is_descending)),
+        modified: (non_zero(range.min_mod_revision), non_zero(range.max_mod_revision)),
+        created: (non_zero(range.min_create_revision), non_zero(range.max_create_revision)),
         without_values: range.keys_only,
         only_count: range.count_only,
     })
@@ -115,39 +115,41 @@ impl ToOperation for TxnRequest {
     }
 }
 
-fn transaction(txn: &TxnRequest, most: usize) -> Result<Txn, Status> {
+fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
-    let left = most.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
+    let remaining = max_operations.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
     let compare = txn.compare.iter().map(condition).collect::<Result<_, _>>()?;
-    let branch = |all: &[RequestOp]| all.iter().map(|one| operation(one, left)).collect::<Result<_, _>>();
+    let branch = |requests: &[RequestOp]| {
+        requests.iter().map(|request| operation(request, remaining)).collect::<Result<_, _>>()
+    };
     Ok(Txn { compare, success: branch(&txn.success)?, failure: branch(&txn.failure)? })
 }
 
-fn operation(one: &RequestOp, left: usize) -> Result<Operation, Status> {
-    match one {
+fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status> {
+    match request {
         RequestOp { request_range: Some(range), .. } => range.operation(),
         RequestOp { request_put: Some(put), .. } => put.operation(),
         RequestOp { request_delete_range: Some(delete), .. } => delete.operation(),
-        RequestOp { request_txn: Some(txn), .. } => transaction(txn, left).map(Operation::Txn),
+        RequestOp { request_txn: Some(txn), .. } => transaction(txn, remaining).map(Operation::Txn),
         _ => Err(Refusal::NothingToKeep.into()),
     }
 }
 
-fn condition(one: &Compare) -> Result<kv_store::Compare, Status> {
+fn condition(compare: &Compare) -> Result<kv_store::Compare, Status> {
     Ok(kv_store::Compare {
-        keys: required_keys(&one.key, &one.range_end)?,
-        is: match one.result {
+        keys: required_keys(&compare.key, &compare.range_end)?,
+        is: match compare.result {
             1 => Relation::Greater,
             2 => Relation::Less,
             3 => Relation::NotEqual,
             _ => Relation::Equal,
         },
-        to: match one.target {
-            1 => Operand::Created(one.create_revision),
-            2 => Operand::Modified(one.mod_revision),
-            3 => Operand::Value((&one.value).into()),
-            4 => Operand::Lease(one.lease),
-            _ => Operand::Version(one.version),
+        to: match compare.target {
+            1 => Operand::Created(compare.create_revision),
+            2 => Operand::Modified(compare.mod_revision),
+            3 => Operand::Value((&compare.value).into()),
+            4 => Operand::Lease(compare.lease),
+            _ => Operand::Version(compare.version),
         },
     })
 }
@@ -180,9 +182,9 @@ pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
 pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
     let header = Some(header);
     match done {
-        Done::Read(found) => {
-            let kvs = found.pairs.into_iter().map(pair).collect();
-            let range = RangeResponse { header, kvs, more: found.more, count: found.count as i64 };
+        Done::Read(result) => {
+            let kvs = result.pairs.into_iter().map(pair).collect();
+            let range = RangeResponse { header, kvs, more: result.more, count: result.count as i64 };
             ResponseOp { response_range: Some(range), ..ResponseOp::default() }
         }
         Done::Put(old) => {

@@ -46,18 +46,18 @@ pub(crate) struct EventCache(Rc<RefCell<BTreeMap<EventKey, Arc<EncodedEvent>>>>)
 
 impl EventCache {
     pub(crate) fn encode(&self, event: kv_store::Event, with_previous: bool) -> Arc<EncodedEvent> {
-        let name =
+        let key =
             (event.revision(), event.key().clone(), matches!(event, kv_store::Event::Put(..)), with_previous);
         let mut cache = self.0.borrow_mut();
-        if let Some(known) = cache.get(&name) {
-            return known.clone();
+        if let Some(cached) = cache.get(&key) {
+            return cached.clone();
         }
         let event = convert::event(event, with_previous);
         let mut bytes = BytesMut::with_capacity(message::encoded_len(EVENTS_FIELD, &event));
         message::encode(EVENTS_FIELD, &event, &mut bytes);
         let encoded = Arc::new(EncodedEvent { event, bytes: bytes.freeze() });
         if encoded.length() <= MAX_CACHED_BYTES {
-            cache.insert(name, encoded.clone());
+            cache.insert(key, encoded.clone());
             if cache.len() > MAX_CACHED_EVENTS {
                 cache.pop_first();
             }
@@ -85,7 +85,8 @@ pub(crate) struct ResponseContent {
 
 impl EncodedResponse {
     pub(crate) fn new(mut head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> EncodedResponse {
-        let (watch_id, encoded_head) = (std::mem::take(&mut head.watch_id), head.encode_to_vec());
+        let watch_id = std::mem::take(&mut head.watch_id);
+        let encoded_head = head.encode_to_vec();
         let length = encoded_head.len() + events.iter().map(|event| event.length()).sum::<usize>();
         EncodedResponse {
             watch_id,
@@ -95,12 +96,12 @@ impl EncodedResponse {
 }
 
 impl Message for EncodedResponse {
-    fn encode_raw(&self, to: &mut impl BufMut) {
-        to.put_slice(&self.content.encoded_head);
+    fn encode_raw(&self, buffer: &mut impl BufMut) {
+        buffer.put_slice(&self.content.encoded_head);
         if self.watch_id != 0 {
-            int64::encode(WATCH_ID_FIELD, &self.watch_id, to);
+            int64::encode(WATCH_ID_FIELD, &self.watch_id, buffer);
         }
-        self.content.events.iter().for_each(|event| to.put_slice(&event.bytes));
+        self.content.events.iter().for_each(|event| buffer.put_slice(&event.bytes));
     }
 
     fn encoded_len(&self) -> usize {
@@ -113,10 +114,10 @@ impl Message for EncodedResponse {
         &mut self,
         tag: u32,
         wire_type: WireType,
-        from: &mut impl Buf,
+        buffer: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        skip_field(wire_type, tag, from, context)
+        skip_field(wire_type, tag, buffer, context)
     }
 
     fn clear(&mut self) {
@@ -125,9 +126,9 @@ impl Message for EncodedResponse {
 }
 
 impl Serialize for EncodedResponse {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let events = self.content.events.iter().map(|event| event.event.clone()).collect();
-        WatchResponse { watch_id: self.watch_id, events, ..self.content.head.clone() }.serialize(to)
+        WatchResponse { watch_id: self.watch_id, events, ..self.content.head.clone() }.serialize(serializer)
     }
 }
 
@@ -146,38 +147,38 @@ fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) ->
     bytes(key) + number(created) + number(modified) + number(version) + bytes(value) + number(lease)
 }
 
-fn encode_pair(pair: &Pair, to: &mut Vec<u8>) {
-    fn varint(mut number: u64, to: &mut Vec<u8>) {
+fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
+    fn varint(mut number: u64, buffer: &mut Vec<u8>) {
         while number >= 0x80 {
-            to.push(number as u8 | 0x80);
+            buffer.push(number as u8 | 0x80);
             number >>= 7;
         }
-        to.push(number as u8);
+        buffer.push(number as u8);
     }
-    let field = |to: &mut Vec<u8>, field: u8, kind: WireType, number: u64, bytes: &[u8]| {
+    let field = |buffer: &mut Vec<u8>, field: u8, kind: WireType, number: u64, bytes: &[u8]| {
         if number != 0 {
-            to.push(field << 3 | kind as u8);
-            varint(number, to);
-            to.extend_from_slice(bytes);
+            buffer.push(field << 3 | kind as u8);
+            varint(number, buffer);
+            buffer.extend_from_slice(bytes);
         }
     };
     // The key is never empty, so neither is the pair.
-    field(to, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
-    field(to, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);
-    field(to, 2, WireType::Varint, pair.created as u64, &[]);
-    field(to, 3, WireType::Varint, pair.modified as u64, &[]);
-    field(to, 4, WireType::Varint, pair.version as u64, &[]);
-    field(to, 5, WireType::LengthDelimited, pair.value.len() as u64, &pair.value);
-    field(to, 6, WireType::Varint, pair.lease as u64, &[]);
+    field(buffer, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
+    field(buffer, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);
+    field(buffer, 2, WireType::Varint, pair.created as u64, &[]);
+    field(buffer, 3, WireType::Varint, pair.modified as u64, &[]);
+    field(buffer, 4, WireType::Varint, pair.version as u64, &[]);
+    field(buffer, 5, WireType::LengthDelimited, pair.value.len() as u64, &pair.value);
+    field(buffer, 6, WireType::Varint, pair.lease as u64, &[]);
 }
 
 impl Message for RangeOfPairs {
-    fn encode_raw(&self, to: &mut impl BufMut) {
-        self.head.encode_raw(to);
+    fn encode_raw(&self, buffer: &mut impl BufMut) {
+        self.head.encode_raw(buffer);
         let mut encoded = Vec::with_capacity(self.pairs.first().map_or(0, |first| pair_length(first) + 32));
         for pair in &self.pairs {
             encode_pair(pair, &mut encoded);
-            to.put_slice(&encoded);
+            buffer.put_slice(&encoded);
             encoded.clear();
         }
     }
@@ -192,10 +193,10 @@ impl Message for RangeOfPairs {
         &mut self,
         tag: u32,
         wire_type: WireType,
-        from: &mut impl Buf,
+        buffer: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        self.head.merge_field(tag, wire_type, from, context)
+        self.head.merge_field(tag, wire_type, buffer, context)
     }
 
     fn clear(&mut self) {
@@ -204,9 +205,9 @@ impl Message for RangeOfPairs {
 }
 
 impl Serialize for RangeOfPairs {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         RangeResponse { kvs: self.pairs.iter().cloned().map(convert::pair).collect(), ..self.head.clone() }
-            .serialize(to)
+            .serialize(serializer)
     }
 }
 
@@ -222,7 +223,8 @@ mod tests {
         let mut response = EncodedResponse::new(head.clone(), vec![event.clone(); 2]);
         for watch_id in [5, 0, -1, 300] {
             response.watch_id = watch_id;
-            let (bytes, events) = (response.encode_to_vec(), vec![event.event.clone(); 2]);
+            let bytes = response.encode_to_vec();
+            let events = vec![event.event.clone(); 2];
             assert_eq!(bytes.len(), response.encoded_len());
             assert_eq!(
                 WatchResponse::decode(&bytes[..]),
@@ -233,19 +235,18 @@ mod tests {
 
     #[test]
     fn a_range_decodes_to_its_pairs() {
-        let mut random = fastrand::Rng::with_seed(1);
+        let mut rng = fastrand::Rng::with_seed(1);
         for count in 0..200 {
             let pair = |_| {
-                let [created, modified, version, lease] =
-                    [(); 4].map(|()| random.i64(..) >> random.u32(..64));
-                let [key, value] =
-                    [1, 0].map(|least| vec![7; least + (random.usize(..20_000) >> random.u32(..16))].into());
+                let [created, modified, version, lease] = [(); 4].map(|()| rng.i64(..) >> rng.u32(..64));
+                let [key, value] = [1, 0]
+                    .map(|min_length| vec![7; min_length + (rng.usize(..20_000) >> rng.u32(..16))].into());
                 Pair { key, value, created, modified, version, lease }
             };
             let head = RangeResponse { count, more: true, ..RangeResponse::default() };
             let range = RangeOfPairs { head: head.clone(), pairs: (0..count % 7).map(pair).collect() };
-            let (bytes, kvs) =
-                (range.encode_to_vec(), range.pairs.iter().cloned().map(convert::pair).collect());
+            let bytes = range.encode_to_vec();
+            let kvs = range.pairs.iter().cloned().map(convert::pair).collect();
             assert_eq!(bytes.len(), range.encoded_len());
             assert_eq!(RangeResponse::decode(&bytes[..]), Ok(RangeResponse { kvs, ..head }));
         }

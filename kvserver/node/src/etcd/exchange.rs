@@ -36,11 +36,11 @@ pub(crate) trait ResponseStream {
     /// Returns an error if the caller has disconnected.
     fn send_all(
         &mut self,
-        answers: Vec<impl Message + Serialize + 'static>,
+        responses: Vec<impl Message + Serialize + 'static>,
     ) -> impl Future<Output = Result<(), Status>> {
         async {
-            for answer in answers {
-                self.send(answer).await?;
+            for response in responses {
+                self.send(response).await?;
             }
             Ok(())
         }
@@ -51,18 +51,18 @@ pub(crate) trait ResponseStream {
 }
 
 /// Handles a unary call: one request, one response. The call is cancelled when the caller gives up.
-pub(crate) async fn unary<Req, Answer>(
+pub(crate) async fn unary<Req, Resp>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
-    answer: impl AsyncFnOnce(Req) -> Result<Answer, Status>,
+    response: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
 ) -> Result<(), Status>
 where
     Req: Message + Default + DeserializeOwned,
-    Answer: Message + Serialize + 'static,
+    Resp: Message + Serialize + 'static,
 {
     let request = requests.single().await?;
-    let answer = cancellable(responses, answer(request)).await?;
-    responses.send(answer).await
+    let handler = cancellable(responses, response(request)).await?;
+    responses.send(handler).await
 }
 
 /// Runs `work` until the caller gives up. A write that no leader has accepted by then is never proposed.
@@ -78,14 +78,14 @@ pub(crate) async fn cancellable<T>(
 }
 
 /// Like [`unary`], for a method with several steps that must not stop halfway.
-pub(crate) async fn uninterrupted<Req, Answer>(
+pub(crate) async fn uninterrupted<Req, Resp>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
-    answer: impl AsyncFnOnce(Req) -> Result<Answer, Status>,
+    handler: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
 ) -> Result<(), Status>
 where
     Req: Message + Default + DeserializeOwned,
-    Answer: Message + Serialize + 'static,
+    Resp: Message + Serialize + 'static,
 {
-    responses.send(answer(requests.single().await?).await?).await
+    responses.send(handler(requests.single().await?).await?).await
 }

@@ -69,8 +69,8 @@ fn malformed(cause: impl std::fmt::Display) -> Status {
 
 fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
     let mut message = Vec::new();
-    let read = MultiGzDecoder::new(compressed).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message);
-    read.map_err(|error| malformed(format!("failed to decompress the received message: {error}")))?;
+    let result = MultiGzDecoder::new(compressed).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message);
+    result.map_err(|error| malformed(format!("failed to decompress the received message: {error}")))?;
     if message.len() > MAX_MESSAGE_BYTES {
         let message =
             format!("grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}");
@@ -88,17 +88,17 @@ impl RequestStream for Body {
                     .map(Some)
                     .map_err(|error| malformed(format!("error unmarshalling request: {error}")));
             }
-            let piece = match self.stream.data().await {
-                Some(piece) => piece.map_err(|_| Status::disconnected())?,
+            let chunk = match self.stream.data().await {
+                Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
                 None if self.buffer.is_empty() => return Ok(None),
                 None => return Err(malformed("the request ends in the middle of a message")),
             };
-            self.stream.flow_control().release_capacity(piece.len()).map_err(|_| Status::disconnected())?;
+            self.stream.flow_control().release_capacity(chunk.len()).map_err(|_| Status::disconnected())?;
             if self.buffer.is_empty() {
                 // Usually a message arrives in one piece and need not be copied.
-                self.buffer = piece.into();
+                self.buffer = chunk.into();
             } else {
-                self.buffer.extend_from_slice(&piece);
+                self.buffer.extend_from_slice(&chunk);
             }
         }
     }
@@ -109,13 +109,13 @@ impl RequestStream for Body {
 }
 
 /// Encodes messages, each with its prefix. `length` is their total length.
-pub(super) fn framed(answers: &[impl Message], length: usize) -> Bytes {
-    let mut bytes = Vec::with_capacity(answers.len() * PREFIX_BYTES + length);
-    for answer in answers {
+pub(super) fn framed(responses: &[impl Message], length: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(responses.len() * PREFIX_BYTES + length);
+    for response in responses {
         let start = bytes.len() + PREFIX_BYTES;
         bytes.resize(start, 0);
         // `encode` would compute the length again.
-        answer.encode_raw(&mut bytes);
+        response.encode_raw(&mut bytes);
         let length = (bytes.len() - start) as u32;
         bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
     }

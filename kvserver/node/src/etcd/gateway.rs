@@ -1,11 +1,11 @@
 //! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming methods return one
 //! response per line.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::json;
 use crate::etcd::maintenance::{CLUSTER_VERSION, VERSION};
 use crate::etcd::methods::{self, Call};
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use bytes::{Buf, Bytes};
 use futures::channel::mpsc;
@@ -39,9 +39,9 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) type Body = BoxBody<Bytes, Infallible>;
 
 /// Serves a connection until it ends.
-pub(crate) async fn serve<N: Node>(
+pub(crate) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    ctx: ServerContext<N>,
+    ctx: ServerContext,
 ) -> io::Result<()> {
     let service = hyper::service::service_fn(|request| {
         let ctx = ctx.clone();
@@ -70,15 +70,15 @@ fn text_response(status: StatusCode, content_type: HeaderValue, body: String) ->
     response
 }
 
-fn error_response(why: &Status) -> Response<Body> {
-    let Status { code, text } = why;
+fn error_response(error: &Status) -> Response<Body> {
+    let Status { code, text } = error;
     response(code.http_status(), &json!({"error": text, "message": text, "code": *code as u16}))
 }
 
 /// Handles a GET request.
-async fn get<N: Node>(ctx: &ServerContext<N>, path: &str, query: &str) -> Result<Response<Body>, Status> {
+async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Body>, Status> {
     // Clients choose the protocol version before they log in.
-    if ctx.node.lacks_certificate() && path != "/version" {
+    if ctx.session.lacks_certificate() && path != "/version" {
         ctx.authorize(Requirement::Login).await?;
     }
     let (content_type, (status, body)) = match path {
@@ -89,7 +89,9 @@ async fn get<N: Node>(ctx: &ServerContext<N>, path: &str, query: &str) -> Result
         "/health" => (JSON, ctx.health(query).await),
         "/metrics" => {
             let status = ctx.node_status().await;
-            let text = ctx.with_store(|store| ctx.node.metrics().render_for_etcd(&status, store))?;
+            let text = ctx.with_store(|store| {
+                ctx.session.node.router.engine.meter.metrics.render_for_etcd(&status, store)
+            })?;
             (HeaderValue::from_static(Format::Text.content_type()), (StatusCode::OK, text))
         }
         _ => (TEXT, ctx.probe(path, query).await.ok_or(Status::new(Code::NotFound, "Not Found"))?),
@@ -97,24 +99,25 @@ async fn get<N: Node>(ctx: &ServerContext<N>, path: &str, query: &str) -> Result
     Ok(text_response(status, content_type, body))
 }
 
-pub(crate) async fn handle<N: Node, B>(ctx: ServerContext<N>, request: Request<B>) -> Response<Body>
+pub(crate) async fn handle<B>(ctx: ServerContext, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
     let ctx = ctx.for_request(request.headers());
-    let (path, method) = (request.uri().path(), request.method());
+    let path = request.uri().path();
+    let method = request.method();
     if *method == Method::GET {
-        let found = get(&ctx, path, request.uri().query().unwrap_or_default()).await;
-        return found.unwrap_or_else(|why| error_response(&why));
+        let response = get(&ctx, path, request.uri().query().unwrap_or_default()).await;
+        return response.unwrap_or_else(|error| error_response(&error));
     }
     let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
         return error_response(&Status::new(Code::NotFound, "Not Found"));
     };
     // Otherwise any web page could send requests to a server running on the visitor's machine.
     if request.headers().contains_key("origin") {
-        let why = "requests from web pages are not accepted here; use the server's native HTTP API";
-        return error_response(&Status::new(Code::PermissionDenied, why));
+        let message = "requests from web pages are not accepted here; use the server's native HTTP API";
+        return error_response(&Status::new(Code::PermissionDenied, message));
     }
     let needs_leader = request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
     let timeout = match methods::parse_timeout(request.headers()) {
@@ -123,7 +126,7 @@ where
     };
     let body = match Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await {
         Ok(body) => body.to_bytes(),
-        Err(why) => return error_response(&Status::invalid(format!("cannot read the body: {why}"))),
+        Err(error) => return error_response(&Status::invalid(format!("cannot read the body: {error}"))),
     };
     let call = Call { method: method.to_owned(), needs_leader, timeout };
     if methods::is_streaming(method) {
@@ -132,38 +135,40 @@ where
     let mut responses = UnaryResponse(Value::Null);
     match methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
         Ok(()) => response(StatusCode::OK, &responses.0),
-        Err(why) => error_response(&why),
+        Err(error) => error_response(&error),
     }
 }
 
 /// Streams the responses, one per line. The first response determines the HTTP status, so the headers are delayed until
 /// it arrives.
-async fn stream<N: Node>(ctx: ServerContext<N>, call: Call, body: Bytes) -> Response<Body> {
+async fn stream(ctx: ServerContext, call: Call, body: Bytes) -> Response<Body> {
     // etcd reports an undecodable request before the method starts to stream.
-    let unreadable = if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
-    let (lines, mut sent) = mpsc::channel(1);
+    let decode_error_code =
+        if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
+    let (sender, mut receiver) = mpsc::channel(1);
     tokio::task::spawn_local(async move {
-        let mut responses = LineStream(lines);
-        if let Err(why) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
+        let mut responses = LineStream(sender);
+        if let Err(error) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
             // Sending fails if the caller has disconnected.
-            let _ = responses.0.send(Err(why)).await;
+            let _ = responses.0.send(Err(error)).await;
         }
     });
-    let first = sent.next().await;
+    let first = receiver.next().await;
     let status = match &first {
-        Some(Err(why)) if why.code == Code::InvalidArgument => {
-            return error_response(&Status::new(unreadable, why.text.clone()));
+        Some(Err(error)) if error.code == Code::InvalidArgument => {
+            return error_response(&Status::new(decode_error_code, error.text.clone()));
         }
-        Some(Err(why)) => why.code.http_status(),
+        Some(Err(error)) => error.code.http_status(),
         _ => StatusCode::OK,
     };
-    let frames = futures::stream::iter(first).chain(sent).map(|line| {
-        let line = line.unwrap_or_else(|why| {
-            let (status, code) = (why.code.http_status(), why.code as u16);
+    let frames = futures::stream::iter(first).chain(receiver).map(|line| {
+        let line = line.unwrap_or_else(|error| {
+            let status = error.code.http_status();
+            let code = error.code as u16;
             let error = json!({
                 "grpc_code": code,
                 "http_code": status.as_u16(),
-                "message": why.text,
+                "message": error.text,
                 "http_status": status.canonical_reason(),
             });
             format!("{}\n", json!({"error": error})).into()
@@ -186,9 +191,9 @@ impl RequestStream for Messages {
         let mut values = serde_json::Deserializer::from_slice(&self.0).into_iter::<Value>();
         let Some(value) = values.next() else { return Ok(None) };
         let end = values.byte_offset();
-        let read = value.and_then(json::read);
+        let message = value.and_then(json::read);
         self.0.advance(end);
-        read.map(Some).map_err(|why| Status::invalid(why.to_string()))
+        message.map(Some).map_err(|error| Status::invalid(error.to_string()))
     }
 
     /// An empty body stands for `{}`.
@@ -197,16 +202,16 @@ impl RequestStream for Messages {
     }
 }
 
-fn value(answer: &impl Serialize) -> Result<Value, Status> {
-    serde_json::to_value(answer).map_err(|why| Status::new(Code::Unknown, why.to_string()))
+fn value(response: &impl Serialize) -> Result<Value, Status> {
+    serde_json::to_value(response).map_err(|error| Status::new(Code::Unknown, error.to_string()))
 }
 
 /// The response to a unary call.
 struct UnaryResponse(Value);
 
 impl ResponseStream for UnaryResponse {
-    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
-        self.0 = value(&answer)?;
+    async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
+        self.0 = value(&response)?;
         Ok(())
     }
 
@@ -220,10 +225,10 @@ impl ResponseStream for UnaryResponse {
 struct LineStream(mpsc::Sender<Result<Bytes, Status>>);
 
 impl ResponseStream for LineStream {
-    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
-        let line = json!({"result": value(&answer)?});
-        let sent = self.0.send(Ok(format!("{line}\n").into())).await;
-        sent.map_err(|_| Status::disconnected())
+    async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
+        let line = json!({"result": value(&response)?});
+        let result = self.0.send(Ok(format!("{line}\n").into())).await;
+        result.map_err(|_| Status::disconnected())
     }
 
     async fn disconnected(&mut self) {

@@ -9,11 +9,11 @@
 //!
 //! The connection and its calls run on the server's own thread, so that a request does not have to wake another thread.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::framing::{Body, PREFIX_BYTES, framed};
 use crate::etcd::gateway;
 use crate::etcd::methods::{self, Call};
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use futures::future::poll_fn;
@@ -52,10 +52,7 @@ const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
 /// Serves a connection until it ends.
-pub(crate) async fn serve<N: Node>(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    ctx: ServerContext<N>,
-) -> io::Result<()> {
+pub(crate) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, ctx: ServerContext) -> io::Result<()> {
     let mut connection = h2::server::Builder::new()
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -83,7 +80,7 @@ pub(crate) async fn serve<N: Node>(
     }
 }
 
-async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
+async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
     let (head, body) = request.into_parts();
     let mut responses = Reply { respond, stream: None };
     let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
@@ -102,7 +99,7 @@ async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
         return responses.reject(StatusCode::METHOD_NOT_ALLOWED);
     }
     let ctx = ctx.for_request(&head.headers);
-    let ended = async {
+    let result = async {
         let call = Call {
             method: head.uri.path().trim_start_matches('/').to_owned(),
             needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
@@ -110,20 +107,20 @@ async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
         };
         methods::handle_call(&ctx, &call, Body::new(&head.headers, body)?, &mut responses).await
     };
-    let ended = ended.await;
+    let result = result.await;
     // Sending fails if the caller has disconnected.
-    let _ = responses.end(ended);
+    let _ = responses.end(result);
 }
 
 /// Returns the body of a non-gRPC request.
 fn body_frames(body: RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::Error>> {
     futures::stream::unfold(body, async |mut body| {
-        let piece = body.data().await?;
-        let taken = piece.and_then(|piece| {
-            body.flow_control().release_capacity(piece.len())?;
-            Ok(Frame::data(piece))
+        let chunk = body.data().await?;
+        let frame = chunk.and_then(|chunk| {
+            body.flow_control().release_capacity(chunk.len())?;
+            Ok(Frame::data(chunk))
         });
-        Some((taken, body))
+        Some((frame, body))
     })
 }
 
@@ -141,9 +138,9 @@ async fn respond_with(
         };
         match frame {
             Some(Ok(frame)) => {
-                let Ok(piece) = frame.into_data() else { continue };
-                if !piece.is_empty() {
-                    send(&mut stream, piece).await?;
+                let Ok(chunk) = frame.into_data() else { continue };
+                if !chunk.is_empty() {
+                    send(&mut stream, chunk).await?;
                 }
             }
             Some(Err(never)) => match never {},
@@ -158,7 +155,7 @@ async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status
     while stream.capacity() == 0 {
         match poll_fn(|context| stream.poll_capacity(context)).await {
             Some(Ok(_)) => {}
-            Some(Err(why)) => return Err(disconnected(why)),
+            Some(Err(error)) => return Err(disconnected(error)),
             None => return Err(Status::disconnected()),
         }
     }
@@ -185,9 +182,9 @@ impl Reply {
         let _ = self.respond.send_response(response, true);
     }
 
-    fn end(&mut self, ended: Result<(), Status>) -> Result<(), h2::Error> {
+    fn end(&mut self, result: Result<(), Status>) -> Result<(), h2::Error> {
         let mut trailers = HeaderMap::with_capacity(2);
-        match ended {
+        match result {
             Ok(()) => drop(trailers.insert(STATUS, HeaderValue::from_static("0"))),
             Err(Status { code, text }) => {
                 trailers.insert(STATUS, HeaderValue::from(code as u16));
@@ -215,14 +212,14 @@ fn encode_header_value(text: &str) -> HeaderValue {
 impl Reply {
     async fn send_messages<M: Message>(
         &mut self,
-        answers: impl AsRef<[M]> + Send + 'static,
+        responses: impl AsRef<[M]> + Send + 'static,
     ) -> Result<(), Status> {
-        let length = answers.as_ref().iter().map(Message::encoded_len).sum();
+        let length = responses.as_ref().iter().map(Message::encoded_len).sum();
         let bytes = if length < LARGE_RESPONSE_BYTES {
-            framed(answers.as_ref(), length)
+            framed(responses.as_ref(), length)
         } else {
-            let framing = labrpc::system::run_blocking(move || framed(answers.as_ref(), length));
-            framing.await.map_err(|why| Status::new(Code::Unknown, why.to_string()))?
+            let encoding = labrpc::system::run_blocking(move || framed(responses.as_ref(), length));
+            encoding.await.map_err(|error| Status::new(Code::Unknown, error.to_string()))?
         };
         if let Some(stream) = &mut self.stream {
             // The first message is queued immediately. Later messages wait until the caller has received the previous
@@ -239,12 +236,12 @@ impl Reply {
 }
 
 impl ResponseStream for Reply {
-    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
-        self.send_messages([answer]).await
+    async fn send(&mut self, response: impl Message + Serialize + 'static) -> Result<(), Status> {
+        self.send_messages([response]).await
     }
 
-    async fn send_all(&mut self, answers: Vec<impl Message + Serialize + 'static>) -> Result<(), Status> {
-        self.send_messages(answers).await
+    async fn send_all(&mut self, responses: Vec<impl Message + Serialize + 'static>) -> Result<(), Status> {
+        self.send_messages(responses).await
     }
 
     async fn disconnected(&mut self) {

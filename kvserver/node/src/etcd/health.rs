@@ -1,6 +1,6 @@
 //! etcd's health checks: `/health`, `/livez` and `/readyz`.
 
-use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::context::ServerContext;
 use http::StatusCode;
 use serde_json::json;
 
@@ -14,7 +14,7 @@ fn values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
     pairs.filter(move |(key, _)| *key == name).map(|(_, value)| value)
 }
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     fn has_leader(&self) -> bool {
         self.replica().is_ok_and(|replica| replica.raft().state().leader_id.is_some())
     }
@@ -22,10 +22,10 @@ impl<N: Node> ServerContext<N> {
     /// Reports as JSON whether the cluster is accepting requests. With `serializable=true`, reports whether this server
     /// can serve reads from its local data; `exclude=NOSPACE` ignores that alarm.
     pub(crate) async fn health(&self, query: &str) -> (StatusCode, String) {
-        let asks = |name, value| values(query, name).any(|one| one == value);
-        let problem = if !asks("exclude", "NOSPACE") && !self.node.full_disks().await.is_empty() {
+        let has_parameter = |name, value| values(query, name).any(|given| given == value);
+        let problem = if !has_parameter("exclude", "NOSPACE") && !self.session.full_disks().await.is_empty() {
             Some("ALARM NOSPACE".to_owned())
-        } else if asks("serializable", "true") {
+        } else if has_parameter("serializable", "true") {
             self.problem("serializable_read").await
         } else if self.replica().is_ok() && !self.has_leader() {
             Some("RAFT NO LEADER".to_owned())
@@ -53,11 +53,13 @@ impl<N: Node> ServerContext<N> {
             Some(name) => checks = vec![checks.into_iter().find(|check| *check == name)?],
             None => checks.retain(|check| values(query, "exclude").all(|excluded| excluded != *check)),
         }
-        let (mut lines, mut has_failed) = (String::new(), false);
+        let mut lines = String::new();
+        let mut has_failed = false;
         for check in checks {
             let problem = self.problem(check).await;
             has_failed |= problem.is_some();
-            lines += &problem.map_or(format!("[+]{check} ok\n"), |why| format!("[-]{check} failed: {why}\n"));
+            lines +=
+                &problem.map_or(format!("[+]{check} ok\n"), |error| format!("[-]{check} failed: {error}\n"));
         }
         Some(match values(query, "verbose").next() {
             _ if has_failed => (StatusCode::SERVICE_UNAVAILABLE, lines + "\n"),
@@ -68,12 +70,12 @@ impl<N: Node> ServerContext<N> {
 
     async fn problem(&self, check: &str) -> Option<String> {
         match check {
-            "serializable_read" => self.replica().err().map(|why| why.text.into_owned()),
+            "serializable_read" => self.replica().err().map(|status| status.text.into_owned()),
             // A health check must respond promptly instead of waiting to confirm that there is no leader.
             "linearizable_read" if self.replica().is_ok() && !self.has_leader() => {
                 Some("etcdserver: no leader".to_owned())
             }
-            "linearizable_read" => self.catch_up().await.err().map(|why| why.text.into_owned()),
+            "linearizable_read" => self.catch_up().await.err().map(|status| status.text.into_owned()),
             "non_learner" => {
                 let is_voter = self.replica().is_ok_and(|replica| replica.raft().members().is_voter(self.me));
                 (!is_voter).then(|| "not supported for learner".to_owned())

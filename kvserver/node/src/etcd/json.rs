@@ -17,16 +17,16 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub(crate) mod number {
     use super::*;
 
-    pub(crate) fn serialize<T: Display, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(value)
+    pub(crate) fn serialize<T: Display, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(value)
     }
 
-    pub(crate) fn deserialize<'de, T, D>(from: D) -> Result<T, D::Error>
+    pub(crate) fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
     where
         T: FromStr,
         D: Deserializer<'de>,
     {
-        let value = Value::deserialize(from)?;
+        let value = Value::deserialize(deserializer)?;
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         text.parse()
             .map_err(|_| D::Error::custom(format!("invalid number {value}; expected a 64-bit integer")))
@@ -51,16 +51,16 @@ pub(crate) mod base64 {
     /// Accepts either base64 alphabet, with or without padding.
     pub(super) fn decode<E: Error>(text: &str) -> Result<Bytes, E> {
         let alphabet = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
-        let read = GeneralPurpose::new(&alphabet, LENIENT).decode(text);
-        read.map(Bytes::from).map_err(|why| E::custom(format!("invalid base64 `{text}`: {why}")))
+        let result = GeneralPurpose::new(&alphabet, LENIENT).decode(text);
+        result.map(Bytes::from).map_err(|error| E::custom(format!("invalid base64 `{text}`: {error}")))
     }
 
-    pub(crate) fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&encode(bytes))
+    pub(crate) fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&encode(bytes))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
-        decode(&String::deserialize(from)?)
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
+        decode(&String::deserialize(deserializer)?)
     }
 }
 
@@ -69,12 +69,12 @@ pub(crate) mod base64_list {
     use super::*;
     use bytes::Bytes;
 
-    pub(crate) fn serialize<S: Serializer>(all: &[Bytes], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(all.iter().map(|bytes| base64::encode(bytes)))
+    pub(crate) fn serialize<S: Serializer>(values: &[Bytes], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(values.iter().map(|bytes| base64::encode(bytes)))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Bytes>, D::Error> {
-        Vec::<String>::deserialize(from)?.iter().map(|text| base64::decode(text)).collect()
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Bytes>, D::Error> {
+        Vec::<String>::deserialize(deserializer)?.iter().map(|text| base64::decode(text)).collect()
     }
 }
 
@@ -89,14 +89,15 @@ pub(crate) struct Named<W>(PhantomData<W>);
 
 impl<W: ValueNames> Named<W> {
     fn to_name(value: i32) -> Value {
-        let word = usize::try_from(value).ok().and_then(|value| W::NAMES.get(value));
-        word.map_or_else(|| value.into(), |word| (*word).into())
+        let name = usize::try_from(value).ok().and_then(|value| W::NAMES.get(value));
+        name.map_or_else(|| value.into(), |name| (*name).into())
     }
 
     fn to_number<E: Error>(value: &Value) -> Result<i32, E> {
-        let known = |word: &str| W::NAMES.iter().position(|one| *one == word).map(|place| place as i32);
+        let position_of =
+            |name: &str| W::NAMES.iter().position(|known| *known == name).map(|index| index as i32);
         let number = match value {
-            Value::String(word) => known(word),
+            Value::String(name) => position_of(name),
             value => value.as_i64().and_then(|value| i32::try_from(value).ok()),
         };
         number.ok_or_else(|| {
@@ -104,12 +105,12 @@ impl<W: ValueNames> Named<W> {
         })
     }
 
-    pub(crate) fn serialize<S: Serializer>(value: &i32, to: S) -> Result<S::Ok, S::Error> {
-        Self::to_name(*value).serialize(to)
+    pub(crate) fn serialize<S: Serializer>(value: &i32, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::to_name(*value).serialize(serializer)
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<i32, D::Error> {
-        Self::to_number(&Value::deserialize(from)?)
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
+        Self::to_number(&Value::deserialize(deserializer)?)
     }
 }
 
@@ -117,12 +118,12 @@ impl<W: ValueNames> Named<W> {
 pub(crate) struct NamedList<W>(PhantomData<W>);
 
 impl<W: ValueNames> NamedList<W> {
-    pub(crate) fn serialize<S: Serializer>(all: &[i32], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(all.iter().map(|value| Named::<W>::to_name(*value)))
+    pub(crate) fn serialize<S: Serializer>(values: &[i32], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(values.iter().map(|value| Named::<W>::to_name(*value)))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<i32>, D::Error> {
-        Vec::<Value>::deserialize(from)?.iter().map(Named::<W>::to_number).collect()
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<i32>, D::Error> {
+        Vec::<Value>::deserialize(deserializer)?.iter().map(Named::<W>::to_number).collect()
     }
 }
 
@@ -138,7 +139,7 @@ pub(crate) fn read<T: DeserializeOwned>(value: Value) -> Result<T, serde_json::E
 
 fn normalize(value: Value) -> Value {
     match value {
-        Value::Array(all) => all.into_iter().map(normalize).collect(),
+        Value::Array(values) => values.into_iter().map(normalize).collect(),
         Value::Object(fields) => {
             let present = fields.into_iter().filter(|(_, value)| !value.is_null());
             present.map(|(name, value)| (normalize_field_name(name), normalize(value))).collect()
@@ -151,12 +152,12 @@ fn normalize_field_name(name: String) -> String {
     if MIXED_CASE_FIELDS.contains(&&*name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
         return name;
     }
-    let mut plain = String::with_capacity(name.len() + 2);
-    for letter in name.chars() {
-        if letter.is_ascii_uppercase() {
-            plain.push('_');
+    let mut snake_case = String::with_capacity(name.len() + 2);
+    for character in name.chars() {
+        if character.is_ascii_uppercase() {
+            snake_case.push('_');
         }
-        plain.push(letter.to_ascii_lowercase());
+        snake_case.push(character.to_ascii_lowercase());
     }
-    plain
+    snake_case
 }

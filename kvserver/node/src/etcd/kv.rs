@@ -1,12 +1,12 @@
 //! Reads, writes and transactions.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{ToOperation, read, response};
 use crate::etcd::encoded::RangeOfPairs;
 use crate::etcd::messages::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::Status;
 use kv_store::{Answer, Command, Done, Read, ReadResult, Refusal, Requirement, Revision};
 
@@ -21,7 +21,7 @@ fn is_serializable(txn: &TxnRequest) -> bool {
     operations.peek().is_some() && operations.all(accepts_stale)
 }
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     /// Converts a store response and adds a header with its revision.
     fn response(&self, Answer { revision, done }: Answer) -> ResponseOp {
         response(done, self.header(revision).unwrap_or_default())
@@ -29,30 +29,31 @@ impl<N: Node> ServerContext<N> {
 
     /// Reads pairs. Large results are read in batches, so that the server can handle other requests in between.
     pub(crate) async fn range(&self, range: &RangeRequest) -> Result<RangeOfPairs, Status> {
-        let whole = read(range)?;
-        let bounds = [whole.modified, whole.created];
-        let in_parts = whole.order.is_none() && bounds == [(None, None); 2] && !whole.only_count;
-        let most = whole.limit.unwrap_or(u64::MAX);
-        let limit = if in_parts { Some(most.min(READ_BATCH)) } else { whole.limit };
-        let answer = self.find(Read { limit, ..whole.clone() }, range.serializable).await?;
-        let at = whole.revision.unwrap_or(answer.revision);
+        let read_all = read(range)?;
+        let bounds = [read_all.modified, read_all.created];
+        let is_batched = read_all.order.is_none() && bounds == [(None, None); 2] && !read_all.only_count;
+        let max_pairs = read_all.limit.unwrap_or(u64::MAX);
+        let limit = if is_batched { Some(max_pairs.min(READ_BATCH)) } else { read_all.limit };
+        let answer = self.find(Read { limit, ..read_all.clone() }, range.serializable).await?;
+        let revision = read_all.revision.unwrap_or(answer.revision);
         let header = self.header(answer.revision);
         let Done::Read(ReadResult { mut pairs, mut more, count }) = answer.done else {
             return Ok(RangeOfPairs::default());
         };
-        let wanted = most.min(count) as usize;
-        while in_parts && pairs.len() < wanted {
+        let total = max_pairs.min(count) as usize;
+        while is_batched && pairs.len() < total {
             tokio::task::yield_now().await;
             let Some(last) = pairs.last() else { break };
-            let (keys, left) = (whole.keys.after(&last.key), wanted - pairs.len());
-            let mut next =
-                self.with_store(|store| store.page(&keys, at, left.min(READ_BATCH as usize)))??;
-            if whole.without_values {
-                next.iter_mut().for_each(|pair| pair.value = Default::default());
+            let keys = read_all.keys.after(&last.key);
+            let remaining = total - pairs.len();
+            let mut batch =
+                self.with_store(|store| store.page(&keys, revision, remaining.min(READ_BATCH as usize)))??;
+            if read_all.without_values {
+                batch.iter_mut().for_each(|pair| pair.value = Default::default());
             }
-            pairs.append(&mut next);
+            pairs.append(&mut batch);
         }
-        if in_parts {
+        if is_batched {
             more = pairs.len() < count as usize;
         }
         Ok(RangeOfPairs { head: RangeResponse { header, kvs: Vec::new(), more, count: count as i64 }, pairs })
@@ -62,8 +63,8 @@ impl<N: Node> ServerContext<N> {
         let answer = match self.perform(put.operation()?).await {
             // If both the key and the lease are missing, etcd reports the missing key inside a transaction, and the
             // missing lease otherwise.
-            Err(why)
-                if why == Refusal::NothingToKeep.into()
+            Err(error)
+                if error == Refusal::NothingToKeep.into()
                     && put.lease != 0
                     && self.with_store(|store| store.lease_ttl(put.lease))?.is_none() =>
             {

@@ -2,18 +2,18 @@
 
 #![allow(non_snake_case, reason = "field names follow the protocol")]
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 };
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::secrets::random_bytes;
 use bytes::Bytes;
 use futures::FutureExt;
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{NodeError, NodeRpc};
 use kv_store::auth::Access;
 use kv_store::{Command, LeaseId, Refusal, Requirement};
 use labrpc::context;
@@ -25,17 +25,16 @@ const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 /// The maximum number of pending renewals that are confirmed together.
 const MAX_RENEWAL_BATCH: usize = 1_000;
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     /// Grants a lease, choosing an ID if none is given. Returns the ID and the time to live in seconds.
     pub(crate) async fn create_lease(&self, lease: LeaseId, seconds: i64) -> Result<(LeaseId, i64), Status> {
         let seconds = seconds.max(MIN_TTL_SECONDS);
         loop {
-            let name =
-                if lease == 0 { (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1) } else { lease };
-            let granted = self.node.clone().execute(context(), Command::grant(name, seconds)).await?;
-            match granted {
+            let id = if lease == 0 { (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1) } else { lease };
+            let result = self.session.clone().execute(context(), Command::grant(id, seconds)).await?;
+            match result {
                 Err(Refusal::LeaseExists) if lease == 0 => {}
-                granted => return Ok(granted.map(|_| (name, seconds))?),
+                result => return Ok(result.map(|_| (id, seconds))?),
             }
         }
     }
@@ -55,40 +54,41 @@ impl<N: Node> ServerContext<N> {
 
     pub(crate) async fn time_to_live(
         &self,
-        ctx: &LeaseTimeToLiveRequest,
+        request: &LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Status> {
-        let remaining = self.node.clone().remaining(context(), ctx.ID).await?;
+        let remaining = self.session.clone().remaining(context(), request.ID).await?;
         let (TTL, grantedTTL) = remaining.unwrap_or((-1, 0));
-        let keys = if ctx.keys && remaining.is_some() {
+        let keys = if request.keys && remaining.is_some() {
             // This server may lag behind the leader.
             self.catch_up().await?;
-            self.authorize(Requirement::Leases(Access::Read, &[ctx.ID])).await?;
-            let all = |store: &kv_store::Store| {
-                let keys = store.keys_of(ctx.ID).into_iter().flatten();
+            self.authorize(Requirement::Leases(Access::Read, &[request.ID])).await?;
+            let attached_keys = |store: &kv_store::Store| {
+                let keys = store.keys_of(request.ID).into_iter().flatten();
                 keys.map(|key| Bytes::from_owner(key.clone())).collect()
             };
-            self.with_store(all)?
+            self.with_store(attached_keys)?
         } else {
             Vec::new()
         };
-        Ok(LeaseTimeToLiveResponse { header: self.current_header(), ID: ctx.ID, TTL, grantedTTL, keys })
+        Ok(LeaseTimeToLiveResponse { header: self.current_header(), ID: request.ID, TTL, grantedTTL, keys })
     }
 
     pub(crate) async fn leases(&self, _: &LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Status> {
-        let leases = self.node.clone().leases(context()).await?;
+        let leases = self.session.clone().leases(context()).await?;
         let leases = leases.into_iter().map(|(ID, _)| LeaseStatus { ID }).collect();
         Ok(LeaseLeasesResponse { header: self.current_header(), leases })
     }
 }
 
 /// Renews leases until the caller closes the stream.
-pub(crate) async fn keep_alive<N: Node>(
-    ctx: &ServerContext<N>,
+pub(crate) async fn keep_alive(
+    ctx: &ServerContext,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     while let Some(LeaseKeepAliveRequest { ID }) = requests.next().await? {
-        let (mut leases, mut error) = (vec![ID], None);
+        let mut leases = vec![ID];
+        let mut error = None;
         while leases.len() < MAX_RENEWAL_BATCH && error.is_none() {
             match requests.next().now_or_never() {
                 Some(Ok(Some(LeaseKeepAliveRequest { ID }))) => leases.push(ID),
@@ -99,10 +99,10 @@ pub(crate) async fn keep_alive<N: Node>(
         // Read the header before the renewal: the lease still exists at this revision, so it can only expire at a later
         // one.
         let header = ctx.current_header();
-        let seconds = ctx.node.clone().renew(context(), leases.clone()).await;
-        let seconds = seconds.map_err(|why| match why {
+        let seconds = ctx.session.clone().renew(context(), leases.clone()).await;
+        let seconds = seconds.map_err(|error| match error {
             NodeError::NoLeader => Status::no_leader(),
-            why => why.into(),
+            error => error.into(),
         })?;
         let response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
         responses.send_all(leases.into_iter().zip(seconds).map(response).collect()).await?;

@@ -3,6 +3,7 @@
 //! Invariant: a client is told that it holds the lock only if its key was the oldest at a revision confirmed by a
 //! majority. A key is deleted along with its lease, so a holder that disappears loses the lock.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{
@@ -10,7 +11,6 @@ use crate::etcd::messages::{
     LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse, UnlockRequest,
     UnlockResponse,
 };
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
@@ -35,6 +35,10 @@ fn not_leader() -> Status {
     Status::new(Code::Unknown, "election: not leader")
 }
 
+fn missing_leader_key() -> Status {
+    Status::invalid("\"leader\" field must be provided")
+}
+
 /// Returns the key range under a name.
 fn keys_under(name: &[u8]) -> Keys {
     Keys::with_prefix(&[name, b"/"].concat())
@@ -47,7 +51,7 @@ fn first_under(name: &[u8]) -> Read {
 
 fn first_pair(answer: Answer) -> (Revision, Option<Pair>) {
     match answer.done {
-        Done::Read(found) => (answer.revision, found.pairs.into_iter().next()),
+        Done::Read(result) => (answer.revision, result.pairs.into_iter().next()),
         _ => (answer.revision, None),
     }
 }
@@ -62,16 +66,16 @@ fn delete(key: &Bytes) -> Operation {
 }
 
 /// A position in the queue for a lock. Dropping it while waiting deletes the key.
-struct QueuePosition<N: Node> {
-    ctx: ServerContext<N>,
+struct QueuePosition {
+    ctx: ServerContext,
     key: Bytes,
     created: Revision,
     lease: LeaseId,
     /// Whether this call created the key and has not yet acquired the lock.
-    own: bool,
+    delete_on_drop: bool,
 }
 
-impl<N: Node> QueuePosition<N> {
+impl QueuePosition {
     /// Returns the operation that gives up this position.
     fn removal(&self) -> Operation {
         let compare = vec![created_at(&self.key, self.created)];
@@ -79,10 +83,11 @@ impl<N: Node> QueuePosition<N> {
     }
 }
 
-impl<N: Node> Drop for QueuePosition<N> {
+impl Drop for QueuePosition {
     fn drop(&mut self) {
-        if self.own {
-            let (ctx, removal) = (self.ctx.clone(), self.removal());
+        if self.delete_on_drop {
+            let ctx = self.ctx.clone();
+            let removal = self.removal();
             tokio::task::spawn_local(async move {
                 // If there is no leader, the key will be deleted when the lease expires.
                 let _ = ctx.perform(removal).await;
@@ -91,9 +96,9 @@ impl<N: Node> Drop for QueuePosition<N> {
     }
 }
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     /// Adds this lease to the queue under a name, or returns its existing position.
-    async fn enqueue(&self, name: &[u8], lease: LeaseId, value: &Bytes) -> Result<QueuePosition<N>, Status> {
+    async fn enqueue(&self, name: &[u8], lease: LeaseId, value: &Bytes) -> Result<QueuePosition, Status> {
         let lease = if lease == 0 { self.create_lease(0, LEASE_SECONDS).await?.0 } else { lease };
         let key =
             Bytes::from([name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat());
@@ -105,14 +110,14 @@ impl<N: Node> ServerContext<N> {
         };
         let answer = self.perform(Operation::Txn(txn)).await?;
         let revision = answer.revision;
-        let Done::Txn(own, inside) = answer.done else { return Err(expired()) };
-        let before = inside.into_iter().next().and_then(|answer| first_pair(answer).1);
-        let created = if own { revision } else { before.ok_or_else(expired)?.created };
-        Ok(QueuePosition { ctx: self.clone(), key, created, lease, own })
+        let Done::Txn(is_new, answers) = answer.done else { return Err(expired()) };
+        let existing = answers.into_iter().next().and_then(|answer| first_pair(answer).1);
+        let created = if is_new { revision } else { existing.ok_or_else(expired)?.created };
+        Ok(QueuePosition { ctx: self.clone(), key, created, lease, delete_on_drop: is_new })
     }
 
     /// Waits until this position reaches the front of the queue.
-    async fn wait_for(&self, name: &[u8], position: &mut QueuePosition<N>) -> Result<(), Status> {
+    async fn wait_for(&self, name: &[u8], position: &mut QueuePosition) -> Result<(), Status> {
         loop {
             let (revision, holder) = first_pair(self.find(first_under(name), false).await?);
             // A newer key can be at the front only if this position's key has been deleted.
@@ -128,7 +133,7 @@ impl<N: Node> ServerContext<N> {
                 _ = watcher.events(replica) => {}
                 () = self.stopping() => {
                     // The key must be gone before the client joins the queue again through another server.
-                    if std::mem::take(&mut position.own) {
+                    if std::mem::take(&mut position.delete_on_drop) {
                         self.perform(position.removal()).await?;
                     }
                     return Err(NodeError::Stopping.into());
@@ -137,28 +142,28 @@ impl<N: Node> ServerContext<N> {
         }
     }
 
-    pub(crate) async fn lock(&self, lock: LockRequest) -> Result<LockResponse, Status> {
+    pub(crate) async fn lock(&self, lock: &LockRequest) -> Result<LockResponse, Status> {
         let mut position = self.enqueue(&lock.name, lock.lease, &Bytes::new()).await?;
         self.wait_for(&lock.name, &mut position).await?;
-        position.own = false;
+        position.delete_on_drop = false;
         Ok(LockResponse { header: self.current_header(), key: position.key.clone() })
     }
 
-    pub(crate) async fn unlock(&self, held: UnlockRequest) -> Result<UnlockResponse, Status> {
-        let answer = self.perform(delete(&held.key)).await?;
+    pub(crate) async fn unlock(&self, request: &UnlockRequest) -> Result<UnlockResponse, Status> {
+        let answer = self.perform(delete(&request.key)).await?;
         Ok(UnlockResponse { header: self.header(answer.revision) })
     }
 
-    pub(crate) async fn campaign(&self, campaign: CampaignRequest) -> Result<CampaignResponse, Status> {
-        let CampaignRequest { name, lease, value } = campaign;
+    pub(crate) async fn campaign(&self, campaign: &CampaignRequest) -> Result<CampaignResponse, Status> {
+        let CampaignRequest { name, lease, value } = campaign.clone();
         let mut position = self.enqueue(&name, lease, &value).await?;
         let leader =
             LeaderKey { name, key: position.key.clone(), rev: position.created, lease: position.lease };
-        if !position.own {
+        if !position.delete_on_drop {
             self.update_candidate(&leader, &value).await?;
         }
         self.wait_for(&leader.name, &mut position).await?;
-        position.own = false;
+        position.delete_on_drop = false;
         Ok(CampaignResponse { header: self.current_header(), leader: Some(leader) })
     }
 
@@ -172,13 +177,13 @@ impl<N: Node> ServerContext<N> {
         if matches!(answer.done, Done::Txn(true, _)) { Ok(answer.revision) } else { Err(not_leader()) }
     }
 
-    pub(crate) async fn proclaim(&self, said: ProclaimRequest) -> Result<ProclaimResponse, Status> {
-        let leader = said.leader.ok_or_else(|| Status::invalid("\"leader\" field must be provided"))?;
-        Ok(ProclaimResponse { header: self.header(self.update_candidate(&leader, &said.value).await?) })
+    pub(crate) async fn proclaim(&self, request: &ProclaimRequest) -> Result<ProclaimResponse, Status> {
+        let leader = request.leader.as_ref().ok_or_else(missing_leader_key)?;
+        Ok(ProclaimResponse { header: self.header(self.update_candidate(leader, &request.value).await?) })
     }
 
-    pub(crate) async fn resign(&self, resigns: ResignRequest) -> Result<ResignResponse, Status> {
-        let leader = resigns.leader.ok_or_else(|| Status::invalid("\"leader\" field must be provided"))?;
+    pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
+        let leader = request.leader.as_ref().ok_or_else(missing_leader_key)?;
         let compare = vec![created_at(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![delete(&leader.key)], failure: vec![] };
         let answer = self.perform(Operation::Txn(txn)).await?;
@@ -198,13 +203,13 @@ impl<N: Node> ServerContext<N> {
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
         let LeaderRequest { name } = requests.single().await?;
-        let mut sent: Option<KeyValue> = None;
+        let mut last_sent: Option<KeyValue> = None;
         loop {
             let (revision, leader) = first_pair(self.find(first_under(&name), false).await?);
             let leader = leader.map(pair);
-            if leader.is_some() && leader != sent {
+            if leader.is_some() && leader != last_sent {
                 responses.send(LeaderResponse { header: self.header(revision), kv: leader.clone() }).await?;
-                sent = leader;
+                last_sent = leader;
             }
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(keys_under(&name), revision + 1).for_caller(caller);

@@ -1,12 +1,14 @@
 //! etcd's Maintenance service, apart from snapshots.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::members::member_id;
 use crate::etcd::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, HashKVRequest,
-    HashKVResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse, StatusResponse,
+    HashKVResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse, StatusRequest,
+    StatusResponse,
 };
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
+use kv_cluster::protocol::NodeRpc;
 use kv_store::{Refusal, Requirement, Store};
 use labrpc::context;
 use raftlab_types::Server;
@@ -18,25 +20,25 @@ pub(crate) const CLUSTER_VERSION: &str = "3.5.0";
 /// The alarm for a full disk.
 const NO_SPACE: i32 = 1;
 
-impl<N: Node> ServerContext<N> {
-    pub(crate) async fn status(&self) -> Result<StatusResponse, Status> {
-        let known = self.node_status().await;
-        let learns = known.members.iter().any(|member| member.server == self.me && !member.votes);
-        let no_leader = known.leader.is_none().then(|| "etcdserver: no leader".to_owned());
-        let full = self.node.full_disks().await.into_iter();
-        let alarms = full.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
+impl ServerContext {
+    pub(crate) async fn status(&self, _: &StatusRequest) -> Result<StatusResponse, Status> {
+        let status = self.node_status().await;
+        let is_learner = status.members.iter().any(|member| member.server == self.me && !member.votes);
+        let no_leader = status.leader.is_none().then(|| "etcdserver: no leader".to_owned());
+        let full_servers = self.session.full_disks().await.into_iter();
+        let alarms = full_servers.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
         let bytes = self.with_store(Store::bytes)? as i64;
         Ok(StatusResponse {
             header: self.current_header(),
             version: VERSION.to_owned(),
             dbSize: bytes,
-            leader: known.leader.map_or(0, |leader| leader.0.into()),
-            raftIndex: known.commit_index,
-            raftTerm: known.term,
-            raftAppliedIndex: known.applied_index,
+            leader: status.leader.map_or(0, |leader| leader.0.into()),
+            raftIndex: status.commit_index,
+            raftTerm: status.term,
+            raftAppliedIndex: status.applied_index,
             errors: no_leader.into_iter().chain(alarms).collect(),
             dbSizeInUse: bytes,
-            isLearner: learns,
+            isLearner: is_learner,
         })
     }
 
@@ -49,47 +51,54 @@ impl<N: Node> ServerContext<N> {
                  full",
             ));
         }
-        let asks_for_it = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
-        let full = if asks_for_it { self.node.full_disks().await } else { Vec::new() };
+        let wants_disk_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
+        let full_servers = if wants_disk_alarms { self.session.full_disks().await } else { Vec::new() };
         let alarm = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
-        Ok(AlarmResponse { header: self.current_header(), alarms: full.into_iter().map(alarm).collect() })
+        Ok(AlarmResponse {
+            header: self.current_header(),
+            alarms: full_servers.into_iter().map(alarm).collect(),
+        })
     }
 
     /// Truncates the log. There is no database file to defragment.
     pub(crate) async fn defragment(&self, _: &DefragmentRequest) -> Result<DefragmentResponse, Status> {
-        self.node.clone().snapshot(context()).await?;
+        self.session.clone().snapshot(context()).await?;
         Ok(DefragmentResponse { header: None })
     }
 
     pub(crate) async fn hash(&self, _: &HashRequest) -> Result<HashResponse, Status> {
-        let HashKVResponse { header, hash, .. } = self.hash_pairs(&HashKVRequest::default()).await?;
+        let HashKVResponse { header, hash, .. } = self.hash_kv(&HashKVRequest::default()).await?;
         Ok(HashResponse { header, hash })
     }
 
     /// Returns the hash that etcd computes for the same history, so that it can verify a migration.
-    pub(crate) async fn hash_pairs(&self, upto: &HashKVRequest) -> Result<HashKVResponse, Status> {
+    pub(crate) async fn hash_kv(&self, request: &HashKVRequest) -> Result<HashKVResponse, Status> {
         let (_permit, history) = self.history().await?;
-        let (last, compacted) = (history.head.revision, history.head.compacted);
-        let revision = match upto.revision {
+        let last = history.head.revision;
+        let compacted = history.head.compacted;
+        let revision = match request.revision {
             ..=0 => last,
             revision if revision < compacted => return Err(Refusal::Compacted(compacted).into()),
             revision if revision > last => return Err(Refusal::Future(last).into()),
             revision => revision,
         };
         let hash = labrpc::system::run_blocking(move || history.hash(revision)).await;
-        let hash = hash.map_err(|why| Status::new(Code::Unknown, why.to_string()))?;
+        let hash = hash.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;
         let compact_revision = if compacted > 0 { compacted } else { -1 };
         Ok(HashKVResponse { header: self.header(last), hash, compact_revision })
     }
 
-    pub(crate) async fn move_leader(&self, to: &MoveLeaderRequest) -> Result<MoveLeaderResponse, Status> {
-        let bad = || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
-        let server = member_id(to.targetID).map_err(|_| bad())?;
+    pub(crate) async fn move_leader(
+        &self,
+        request: &MoveLeaderRequest,
+    ) -> Result<MoveLeaderResponse, Status> {
+        let bad_transferee = || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
+        let server = member_id(request.targetID).map_err(|_| bad_transferee())?;
         if !self.node_status().await.members.iter().any(|member| member.server == server && member.votes) {
-            return Err(bad());
+            return Err(bad_transferee());
         }
         // Any server forwards the request to the leader. etcd's tools send it to the leader anyway.
-        self.node.clone().transfer(context(), Some(server)).await?;
+        self.session.clone().transfer(context(), Some(server)).await?;
         Ok(MoveLeaderResponse { header: self.current_header() })
     }
 }

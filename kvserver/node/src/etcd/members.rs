@@ -3,15 +3,15 @@
 //! A server's number is its member ID: s3 has ID 3. A member that has been added but not started exists only as an
 //! [announcement](crate::membership::announcements).
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::messages::{
     Member, MemberAddRequest, MemberAddResponse, MemberIdRequest, MemberListRequest, MemberUpdateRequest,
     MembersResponse,
 };
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::membership::announcements::{Added, Announcements, Moved, address_of};
 use crate::requests::metadata::Metadata;
-use kv_cluster::protocol::{self, NodeError};
+use kv_cluster::protocol::{self, NodeError, NodeRpc};
 use labrpc::context;
 use raftlab_types::Server;
 
@@ -28,25 +28,26 @@ fn check_urls(
     urls: &[String],
     owner: Option<Server>,
     running: &[protocol::Member],
-    announced: &Announcements,
+    announcements: &Announcements,
 ) -> Result<(), Status> {
     let addresses: Option<Vec<&str>> = urls.iter().map(|url| address_of(url)).collect();
-    let addresses = addresses.filter(|all| !all.is_empty());
+    let addresses = addresses.filter(|addresses| !addresses.is_empty());
     for address in addresses.ok_or_else(|| Status::invalid("etcdserver: given member URLs are invalid"))? {
-        let users = running.iter().filter(|member| member.address == address).map(|member| member.server);
-        if users.chain(announced.added_at(address)).any(|user| Some(user) != owner) {
+        let owners = running.iter().filter(|member| member.address == address).map(|member| member.server);
+        if owners.chain(announcements.added_at(address)).any(|server| Some(server) != owner) {
             return Err(Status::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"));
         }
     }
     Ok(())
 }
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     pub(crate) async fn list_members(&self, request: &MemberListRequest) -> Result<MembersResponse, Status> {
         if request.linearizable {
             self.catch_up().await?;
         }
-        let (clients, running) = (self.node.addresses().await, self.node_status().await.members);
+        let clients = self.session.client_urls().await;
+        let running = self.node_status().await.members;
         let Announcements { mut added, moved, .. } = Announcements::read(self.replica()?);
         added.retain(|server, _| running.iter().all(|member| member.server != *server));
         let running = running.into_iter().map(|member| Member {
@@ -54,7 +55,7 @@ impl<N: Node> ServerContext<N> {
             name: member.server.to_string(),
             peerURLs: match moved.get(&member.server) {
                 Some(Moved { from, urls }) if *from == member.address => urls.clone(),
-                _ => vec![format!("{}://{}", self.node.scheme(), member.address)],
+                _ => vec![format!("{}://{}", self.session.scheme(), member.address)],
             },
             clientURLs: clients.get(&member.server).cloned().into_iter().collect(),
             isLearner: !member.votes,
@@ -66,8 +67,8 @@ impl<N: Node> ServerContext<N> {
 
     /// Returns the members after a change. A server that has removed itself cannot confirm that they are current.
     async fn members_after_change(&self) -> MembersResponse {
-        let listed = self.list_members(&MemberListRequest { linearizable: true }).await;
-        listed.unwrap_or_else(|_| MembersResponse { header: self.header(0), members: Vec::new() })
+        let response = self.list_members(&MemberListRequest { linearizable: true }).await;
+        response.unwrap_or_else(|_| MembersResponse { header: self.header(0), members: Vec::new() })
     }
 
     /// Returns the members that have started, and the announcements, including all completed changes.
@@ -80,19 +81,19 @@ impl<N: Node> ServerContext<N> {
         &self,
         change: impl Fn(&mut Announcements) -> Result<T, Status>,
     ) -> Result<T, Status> {
-        let execute = async |command| self.node.clone().execute(context(), command).await;
+        let execute = async |command| self.session.clone().execute(context(), command).await;
         Announcements::update(self.replica()?, execute, change).await
     }
 
     pub(crate) async fn add_member(&self, request: &MemberAddRequest) -> Result<MemberAddResponse, Status> {
         let (running, _) = self.current_members().await?;
         let added = Added { urls: request.peerURLs.clone(), is_learner: request.isLearner };
-        let add = |all: &mut Announcements| {
-            check_urls(&added.urls, None, &running, all)?;
-            let id = all
-                .next_id(self.node.known_servers())
-                .map_err(|why| Status::new(Code::ResourceExhausted, why))?;
-            all.added.insert(id, added.clone());
+        let add = |announcements: &mut Announcements| {
+            check_urls(&added.urls, None, &running, announcements)?;
+            let id = announcements
+                .next_id(self.session.node.admission.address_book.servers())
+                .map_err(|error| Status::new(Code::ResourceExhausted, error.to_string()))?;
+            announcements.added.insert(id, added.clone());
             Ok::<_, Status>(id)
         };
         let server = self.update_announcements(add).await?;
@@ -104,17 +105,21 @@ impl<N: Node> ServerContext<N> {
         &self,
         request: &MemberUpdateRequest,
     ) -> Result<MembersResponse, Status> {
-        let (server, (running, _)) = (member_id(request.ID)?, self.current_members().await?);
-        let update = |all: &mut Announcements| {
+        let server = member_id(request.ID)?;
+        let (running, _) = self.current_members().await?;
+        let update = |announcements: &mut Announcements| {
             let urls = request.peerURLs.clone();
-            match (running.iter().find(|member| member.server == server), all.added.get_mut(&server)) {
+            match (
+                running.iter().find(|member| member.server == server),
+                announcements.added.get_mut(&server),
+            ) {
                 (Some(member), _) => {
-                    drop(all.moved.insert(server, Moved { from: member.address.clone(), urls }))
+                    drop(announcements.moved.insert(server, Moved { from: member.address.clone(), urls }))
                 }
                 (None, Some(added)) => added.urls = urls,
                 (None, None) => return Err(not_found()),
             }
-            let mut others = all.clone();
+            let mut others = announcements.clone();
             others.added.remove(&server);
             check_urls(&request.peerURLs, Some(server), &running, &others)
         };
@@ -123,29 +128,35 @@ impl<N: Node> ServerContext<N> {
     }
 
     pub(crate) async fn remove_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
-        let (server, (running, announced)) = (member_id(request.ID)?, self.current_members().await?);
-        if running.iter().all(|member| member.server != server) && !announced.added.contains_key(&server) {
+        let server = member_id(request.ID)?;
+        let (running, announcements) = self.current_members().await?;
+        if running.iter().all(|member| member.server != server) && !announcements.added.contains_key(&server)
+        {
             return Err(not_found());
         }
-        self.node.clone().leave(context(), server).await?;
+        self.session.clone().leave(context(), server).await?;
         Ok(self.members_after_change().await)
     }
 
     pub(crate) async fn promote_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
-        let (server, (running, announced)) = (member_id(request.ID)?, self.current_members().await?);
-        let only =
-            |what| Status::new(Code::FailedPrecondition, format!("etcdserver: can only promote {what}"));
-        let behind = || only("a learner member which is in sync with leader");
+        let server = member_id(request.ID)?;
+        let (running, announcements) = self.current_members().await?;
+        let cannot_promote = |requirement| {
+            Status::new(Code::FailedPrecondition, format!("etcdserver: can only promote {requirement}"))
+        };
+        let not_in_sync = || cannot_promote("a learner member which is in sync with leader");
         match running.iter().find(|member| member.server == server) {
-            Some(member) if member.votes => return Err(only("a learner member")),
+            Some(member) if member.votes => return Err(cannot_promote("a learner member")),
             Some(_) => {}
-            None if announced.is_learner(server) => return Err(behind()),
-            None if announced.added.contains_key(&server) => return Err(only("a learner member")),
+            None if announcements.is_learner(server) => return Err(not_in_sync()),
+            None if announcements.added.contains_key(&server) => {
+                return Err(cannot_promote("a learner member"));
+            }
             None => return Err(not_found()),
         }
-        match self.node.clone().join(context(), server, None, None).await {
-            Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(behind()),
-            joined => joined?,
+        match self.session.clone().join(context(), server, None, None).await {
+            Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(not_in_sync()),
+            result => result?,
         }
         Ok(self.members_after_change().await)
     }

@@ -1,8 +1,8 @@
 //! Dispatches calls to their methods.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream, unary, uninterrupted};
-use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse, StatusRequest};
-use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
@@ -56,37 +56,40 @@ const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
 const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Records the end of a call when it is dropped, which may happen before the call returns.
-struct CallEnd<'a>(&'a MethodMetrics, Option<Code>);
+struct CallEnd<'a> {
+    metrics: &'a MethodMetrics,
+    code: Option<Code>,
+}
 
 impl Drop for CallEnd<'_> {
     fn drop(&mut self) {
-        self.0.record_end(self.1.map(|code| format!("{code:?}")));
+        self.metrics.record_end(self.code.map(|code| format!("{code:?}")));
     }
 }
 
 /// Handles a call, and records it in the metrics.
-pub(crate) async fn handle_call<N: Node>(
-    ctx: &ServerContext<N>,
+pub(crate) async fn handle_call(
+    ctx: &ServerContext,
     call: &Call,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     let mut end = ctx.methods.get(&*call.method).map(|metrics| {
         metrics.started.inc();
-        CallEnd(metrics, Some(Code::Canceled))
+        CallEnd { metrics, code: Some(Code::Canceled) }
     });
     let span = tracing::debug_span!("request", method = &*call.method);
     let result =
         tracing::Instrument::instrument(dispatch_with_limits(ctx, call, requests, responses), span).await;
     if let Some(end) = &mut end {
-        end.1 = result.as_ref().err().map(|why| why.code);
+        end.code = result.as_ref().err().map(|error| error.code);
     }
     result
 }
 
 /// Runs a call until its deadline. A call that requires a leader is rejected if there is none.
-async fn dispatch_with_limits<N: Node>(
-    ctx: &ServerContext<N>,
+async fn dispatch_with_limits(
+    ctx: &ServerContext,
     call: &Call,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
@@ -114,38 +117,38 @@ async fn dispatch_with_limits<N: Node>(
 }
 
 /// Completes when the caller of a stream should move to another server.
-async fn stream_interrupted<N: Node>(ctx: &ServerContext<N>, call: &Call) -> Status {
-    let lost = async {
+async fn stream_interrupted(ctx: &ServerContext, call: &Call) -> Status {
+    let leader_loss = async {
         match ctx.replica() {
             Ok(replica) if call.needs_leader => leader_lost(replica).await,
             _ => pending().await,
         }
     };
     // This needs no waker: it is polled before the stream sends or handles anything.
-    let has_changed = ctx.node.watch_identity();
-    let changed = poll_fn(|_| if has_changed() { Poll::Ready(()) } else { Poll::Pending });
+    let has_changed = ctx.session.watch_identity();
+    let identity_change = poll_fn(|_| if has_changed() { Poll::Ready(()) } else { Poll::Pending });
     tokio::select! {
         // etcd's clients then log in with the password that they have, and resume the stream.
-        () = changed => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
-        () = lost => Status::no_leader(),
+        () = identity_change => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
+        () = leader_loss => Status::no_leader(),
         () = ctx.stopping() => NodeError::Stopping.into(),
     }
 }
 
 /// Completes when this server has had no leader for a while.
 async fn leader_lost<M: Machine>(replica: &Replica<M>) {
-    let leader = |known: bool| async move {
+    let wait_for_leader = |is_known: bool| async move {
         loop {
             let moved = replica.raft().moved();
-            if replica.raft().state().leader_id.is_some() == known {
+            if replica.raft().state().leader_id.is_some() == is_known {
                 return;
             }
             moved.await;
         }
     };
     loop {
-        leader(false).await;
-        if timeout(LEADER_TIMEOUT, leader(true)).await.is_err() {
+        wait_for_leader(false).await;
+        if timeout(LEADER_TIMEOUT, wait_for_leader(true)).await.is_err() {
             return;
         }
     }
@@ -164,8 +167,8 @@ fn requirement(service: &str, method: &str, lacks_certificate: bool) -> Option<R
     }
 }
 
-async fn dispatch<N: Node>(
-    ctx: &ServerContext<N>,
+async fn dispatch(
+    ctx: &ServerContext,
     method: &str,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
@@ -184,90 +187,56 @@ async fn dispatch<N: Node>(
     }
 }
 
-async fn dispatch_others<N: Node>(
-    ctx: &ServerContext<N>,
+async fn dispatch_others(
+    ctx: &ServerContext,
     method: &str,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     let (service, method) = method.split_once('/').unwrap_or_default();
-    if let Some(requirement) = requirement(service, method, ctx.node.lacks_certificate()) {
-        ctx.node.authorize(requirement).await.map_err(|why| match why {
+    if let Some(requirement) = requirement(service, method, ctx.session.lacks_certificate()) {
+        ctx.session.authorize(requirement).await.map_err(|error| match error {
             // Clients log in again when they see this error.
-            NodeError::Auth(AuthError::InvalidToken) => why.into(),
+            NodeError::Auth(AuthError::InvalidToken) => error.into(),
             // For these methods, etcd passes on its internal errors.
-            NodeError::Auth(why) if service == "etcdserverpb.Maintenance" && method != "Alarm" => {
-                Status::new(Code::Unknown, Status::from(why).text.replace("etcdserver: ", "auth: "))
+            NodeError::Auth(error) if service == "etcdserverpb.Maintenance" && method != "Alarm" => {
+                Status::new(Code::Unknown, Status::from(error).text.replace("etcdserver: ", "auth: "))
             }
-            why => why.into(),
+            error => error.into(),
         })?;
     }
+    // Passes the request to a method of the context, by way of `unary` or `uninterrupted`.
+    macro_rules! call {
+        ($run:ident, $method:ident) => {
+            $run(requests, responses, async |request| ctx.$method(&request).await).await
+        };
+    }
     match (service, method) {
-        ("etcdserverpb.KV", "Compact") => {
-            unary(requests, responses, async |compaction| ctx.compact(&compaction).await).await
-        }
+        ("etcdserverpb.KV", "Compact") => call!(unary, compact),
         ("etcdserverpb.Watch", "Watch") => watch::watch(ctx, requests, responses).await,
-        ("etcdserverpb.Lease", "LeaseGrant") => {
-            unary(requests, responses, async |grant| ctx.grant(&grant).await).await
-        }
-        ("etcdserverpb.Lease", "LeaseRevoke") => {
-            unary(requests, responses, async |revoke| ctx.revoke(&revoke).await).await
-        }
+        ("etcdserverpb.Lease", "LeaseGrant") => call!(unary, grant),
+        ("etcdserverpb.Lease", "LeaseRevoke") => call!(unary, revoke),
         ("etcdserverpb.Lease", "LeaseKeepAlive") => lease::keep_alive(ctx, requests, responses).await,
-        ("etcdserverpb.Lease", "LeaseTimeToLive") => {
-            unary(requests, responses, async |lease| ctx.time_to_live(&lease).await).await
-        }
-        ("etcdserverpb.Lease", "LeaseLeases") => {
-            unary(requests, responses, async |all| ctx.leases(&all).await).await
-        }
-        ("v3lockpb.Lock", "Lock") => unary(requests, responses, async |lock| ctx.lock(lock).await).await,
-        ("v3lockpb.Lock", "Unlock") => unary(requests, responses, async |held| ctx.unlock(held).await).await,
-        ("v3electionpb.Election", "Campaign") => {
-            unary(requests, responses, async |campaign| ctx.campaign(campaign).await).await
-        }
-        ("v3electionpb.Election", "Proclaim") => {
-            unary(requests, responses, async |said| ctx.proclaim(said).await).await
-        }
-        ("v3electionpb.Election", "Leader") => {
-            unary(requests, responses, async |election| ctx.leader(&election).await).await
-        }
+        ("etcdserverpb.Lease", "LeaseTimeToLive") => call!(unary, time_to_live),
+        ("etcdserverpb.Lease", "LeaseLeases") => call!(unary, leases),
+        ("v3lockpb.Lock", "Lock") => call!(unary, lock),
+        ("v3lockpb.Lock", "Unlock") => call!(unary, unlock),
+        ("v3electionpb.Election", "Campaign") => call!(unary, campaign),
+        ("v3electionpb.Election", "Proclaim") => call!(unary, proclaim),
+        ("v3electionpb.Election", "Leader") => call!(unary, leader),
         ("v3electionpb.Election", "Observe") => ctx.observe(requests, responses).await,
-        ("v3electionpb.Election", "Resign") => {
-            unary(requests, responses, async |leader| ctx.resign(leader).await).await
-        }
-        ("etcdserverpb.Cluster", "MemberList") => {
-            unary(requests, responses, async |all| ctx.list_members(&all).await).await
-        }
-        ("etcdserverpb.Cluster", "MemberAdd") => {
-            uninterrupted(requests, responses, async |member| ctx.add_member(&member).await).await
-        }
-        ("etcdserverpb.Cluster", "MemberUpdate") => {
-            uninterrupted(requests, responses, async |member| ctx.update_member(&member).await).await
-        }
-        ("etcdserverpb.Cluster", "MemberRemove") => {
-            uninterrupted(requests, responses, async |member| ctx.remove_member(&member).await).await
-        }
-        ("etcdserverpb.Cluster", "MemberPromote") => {
-            uninterrupted(requests, responses, async |member| ctx.promote_member(&member).await).await
-        }
-        ("etcdserverpb.Maintenance", "Status") => {
-            unary(requests, responses, async |_: StatusRequest| ctx.status().await).await
-        }
-        ("etcdserverpb.Maintenance", "Alarm") => {
-            unary(requests, responses, async |alarm| ctx.alarm(&alarm).await).await
-        }
-        ("etcdserverpb.Maintenance", "Defragment") => {
-            unary(requests, responses, async |all| ctx.defragment(&all).await).await
-        }
-        ("etcdserverpb.Maintenance", "Hash") => {
-            unary(requests, responses, async |all| ctx.hash(&all).await).await
-        }
-        ("etcdserverpb.Maintenance", "HashKV") => {
-            unary(requests, responses, async |upto| ctx.hash_pairs(&upto).await).await
-        }
-        ("etcdserverpb.Maintenance", "MoveLeader") => {
-            uninterrupted(requests, responses, async |to| ctx.move_leader(&to).await).await
-        }
+        ("v3electionpb.Election", "Resign") => call!(unary, resign),
+        ("etcdserverpb.Cluster", "MemberList") => call!(unary, list_members),
+        ("etcdserverpb.Cluster", "MemberAdd") => call!(uninterrupted, add_member),
+        ("etcdserverpb.Cluster", "MemberUpdate") => call!(uninterrupted, update_member),
+        ("etcdserverpb.Cluster", "MemberRemove") => call!(uninterrupted, remove_member),
+        ("etcdserverpb.Cluster", "MemberPromote") => call!(uninterrupted, promote_member),
+        ("etcdserverpb.Maintenance", "Status") => call!(unary, status),
+        ("etcdserverpb.Maintenance", "Alarm") => call!(unary, alarm),
+        ("etcdserverpb.Maintenance", "Defragment") => call!(unary, defragment),
+        ("etcdserverpb.Maintenance", "Hash") => call!(unary, hash),
+        ("etcdserverpb.Maintenance", "HashKV") => call!(unary, hash_kv),
+        ("etcdserverpb.Maintenance", "MoveLeader") => call!(uninterrupted, move_leader),
         ("etcdserverpb.Maintenance", "Snapshot") => ctx.stream_snapshot(responses).await,
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
             "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier version, one at a time",
@@ -349,7 +318,7 @@ const ROUTES: &[(&str, &str)] = &[
 /// Returns the method for a path of the JSON gateway.
 pub(crate) fn method_for_path(path: &str) -> Option<&'static str> {
     let path = path.strip_prefix("/v3beta/").or_else(|| path.strip_prefix("/v3/"))?;
-    ROUTES.iter().find(|(known, _)| *known == path).map(|(_, method)| *method)
+    ROUTES.iter().find(|(route, _)| *route == path).map(|(_, method)| *method)
 }
 
 /// Returns the kind of a method, as named in metrics.
@@ -367,12 +336,12 @@ pub(crate) fn is_streaming(method: &str) -> bool {
 }
 
 /// Returns the metrics of each known method. Callers cannot create further ones.
-pub(crate) fn metrics(all: &EtcdMetrics) -> BTreeMap<&'static str, MethodMetrics> {
-    let of = |(_, method): &(&str, &'static str)| {
+pub(crate) fn metrics(metrics: &EtcdMetrics) -> BTreeMap<&'static str, MethodMetrics> {
+    let entry = |(_, method): &(&str, &'static str)| {
         let (service, name) = method.split_once('/').unwrap_or_default();
-        (*method, all.method(service, name, kind(method)))
+        (*method, metrics.method(service, name, kind(method)))
     };
-    ROUTES.iter().map(of).collect()
+    ROUTES.iter().map(entry).collect()
 }
 
 #[cfg(test)]
@@ -381,13 +350,13 @@ mod tests {
 
     #[test]
     fn a_timeout_is_up_to_eight_digits_and_a_unit() {
-        let mut random = fastrand::Rng::with_seed(1);
+        let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..5_000 {
-            let mut text: String = (0..random.usize(0..11))
-                .filter_map(|_| random.choice(*b"0001234567899+ S").map(char::from))
+            let mut text: String = (0..rng.usize(0..11))
+                .filter_map(|_| rng.choice(*b"0001234567899+ S").map(char::from))
                 .collect();
             let (unit, nanoseconds) =
-                [('H', 3_600_000_000_000), ('m', 1_000_000), ('n', 1), ('s', 0)][random.usize(0..4)];
+                [('H', 3_600_000_000_000), ('m', 1_000_000), ('n', 1), ('s', 0)][rng.usize(0..4)];
             let is_valid =
                 nanoseconds > 0 && text.len() <= 8 && text.bytes().all(|byte| byte.is_ascii_digit());
             let expected = text.parse::<u128>().ok().filter(|_| is_valid).map(|count| count * nanoseconds);

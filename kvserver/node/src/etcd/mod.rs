@@ -17,6 +17,7 @@
 
 mod auth;
 mod authority;
+mod context;
 mod convert;
 mod encoded;
 mod exchange;
@@ -32,19 +33,18 @@ mod maintenance;
 mod members;
 pub mod messages;
 mod methods;
-mod node;
 mod snapshot;
 mod status;
 mod watch;
 
-pub use node::Node;
 pub(crate) use snapshot::KEEP_REVISION;
 pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
 
+use crate::access::session::Session;
 use authority::{AuthorityRepair, PREFACE};
+use context::{ServerContext, Shared};
 use futures::FutureExt;
 use kv_http::metrics::Metrics;
-use node::{ServerContext, Shared};
 use raftlab_types::Server;
 use real_tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use std::io;
@@ -64,54 +64,56 @@ const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Serves etcd clients.
 #[derive(Clone)]
-pub struct EtcdServer(Rc<Shared>);
+pub(crate) struct EtcdServer(Rc<Shared>);
 
 impl EtcdServer {
     /// Creates the service for server `me` of this cluster.
-    pub fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
-        let (cluster, cache) = (xxh3_64(cluster.as_bytes()), encoded::EventCache::default());
-        let (methods, scans) = (methods::metrics(&metrics.etcd), Semaphore::new(MAX_SCANS));
+    pub(crate) fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
+        let cluster = xxh3_64(cluster.as_bytes());
+        let cache = encoded::EventCache::default();
+        let methods = methods::metrics(&metrics.etcd);
+        let scans = Semaphore::new(MAX_SCANS);
         EtcdServer(Rc::new(Shared { methods, cluster, me, cache, scans, is_stopping: Sender::new(false) }))
     }
 
     /// Makes every connection end once its unary calls have been answered. Streams end with an error, so that their
     /// clients resume them on another server.
-    pub fn shut_down(&self) {
+    pub(crate) fn shut_down(&self) {
         self.0.is_stopping.send_replace(true);
     }
 
-    /// Serves a connection until it ends. `node` is the server as this connection's client sees it. The protocol is detected from its first bytes.
+    /// Serves a connection until it ends. The protocol is detected from its first bytes.
     ///
     /// # Errors
     /// Returns an error if the protocol is unknown, or the connection fails.
-    pub async fn serve(
+    pub(crate) async fn serve(
         self,
-        node: impl Node,
+        session: Session,
         mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     ) -> io::Result<()> {
-        let mut begins = Vec::with_capacity(PREFACE.len());
-        while begins.len() < PREFACE.len() && PREFACE.starts_with(&begins) {
-            let mut rest = (&mut stream).take((PREFACE.len() - begins.len()) as u64);
+        let mut prefix = Vec::with_capacity(PREFACE.len());
+        while prefix.len() < PREFACE.len() && PREFACE.starts_with(&prefix) {
+            let mut rest = (&mut stream).take((PREFACE.len() - prefix.len()) as u64);
             let length = tokio::select! {
-                length = rest.read_buf(&mut begins) => length?,
+                length = rest.read_buf(&mut prefix) => length?,
                 () = self.0.stopping().then(|()| sleep(FIRST_REQUEST_TIMEOUT)) => 0,
             };
             if length == 0 {
                 return Ok(());
             }
         }
-        let ctx = ServerContext { node, shared: self.0 };
-        if begins == PREFACE {
-            grpc::serve(AuthorityRepair::new(stream, begins), ctx).await
+        let ctx = ServerContext { session, shared: self.0 };
+        if prefix == PREFACE {
+            grpc::serve(AuthorityRepair::new(stream, prefix), ctx).await
         } else {
-            gateway::serve(PrefixedStream { begins, stream }, ctx).await
+            gateway::serve(PrefixedStream { prefix, stream }, ctx).await
         }
     }
 }
 
 /// A stream whose first bytes have already been read.
 struct PrefixedStream<S> {
-    begins: Vec<u8>,
+    prefix: Vec<u8>,
     stream: S,
 }
 
@@ -119,14 +121,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.begins.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(context, into);
+        if self.prefix.is_empty() {
+            return Pin::new(&mut self.stream).poll_read(context, buffer);
         }
-        let length = self.begins.len().min(into.remaining());
-        into.put_slice(&self.begins[..length]);
-        self.begins.drain(..length);
+        let length = self.prefix.len().min(buffer.remaining());
+        buffer.put_slice(&self.prefix[..length]);
+        self.prefix.drain(..length);
         Poll::Ready(Ok(()))
     }
 }
@@ -135,9 +137,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for PrefixedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        from: &[u8],
+        bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, from)
+        Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

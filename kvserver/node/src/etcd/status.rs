@@ -76,8 +76,8 @@ impl Status {
 }
 
 impl From<Refusal> for Status {
-    fn from(why: Refusal) -> Status {
-        let (code, text) = match why {
+    fn from(error: Refusal) -> Status {
+        let (code, text) = match error {
             Refusal::NoKey => (Code::InvalidArgument, "etcdserver: key is not provided"),
             Refusal::NothingToKeep => (Code::InvalidArgument, "etcdserver: key not found"),
             Refusal::TooManyOperations => {
@@ -94,15 +94,15 @@ impl From<Refusal> for Status {
             }
             Refusal::NoLease => (Code::NotFound, "etcdserver: requested lease not found"),
             Refusal::LeaseExists => (Code::FailedPrecondition, "etcdserver: lease already exists"),
-            Refusal::Auth(why) => return why.into(),
+            Refusal::Auth(error) => return error.into(),
         };
         Status::new(code, text)
     }
 }
 
 impl From<NodeError> for Status {
-    fn from(why: NodeError) -> Status {
-        let (code, text) = match why {
+    fn from(error: NodeError) -> Status {
+        let (code, text) = match error {
             NodeError::NoLeader => (Code::Unavailable, "etcdserver: request timed out"),
             NodeError::Unknown => {
                 (Code::Unavailable, "etcdserver: request timed out, possibly due to previous leader failure")
@@ -111,9 +111,9 @@ impl From<NodeError> for Status {
             NodeError::NoSpace => (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
             NodeError::Busy => (Code::ResourceExhausted, "etcdserver: too many requests"),
             NodeError::Removed | NodeError::Stopping => (Code::Unavailable, "etcdserver: server stopped"),
-            NodeError::Auth(why) => return why.into(),
-            why @ (NodeError::Invalid(_) | NodeError::UnderWay) => {
-                return Status::new(Code::FailedPrecondition, why.to_string());
+            NodeError::Auth(error) => return error.into(),
+            error @ (NodeError::Invalid(_) | NodeError::UnderWay) => {
+                return Status::new(Code::FailedPrecondition, error.to_string());
             }
         };
         Status::new(code, text)
@@ -121,9 +121,9 @@ impl From<NodeError> for Status {
 }
 
 impl From<AuthError> for Status {
-    fn from(why: AuthError) -> Status {
+    fn from(error: AuthError) -> Status {
         use Code::{FailedPrecondition, InvalidArgument};
-        let (code, text) = match why {
+        let (code, text) = match error {
             AuthError::LoginRequired | AuthError::EmptyUser => (InvalidArgument, "user name is empty"),
             AuthError::LoginFailed => (InvalidArgument, "authentication failed, invalid user ID or password"),
             AuthError::TooManyAttempts => (Code::ResourceExhausted, "too many requests"),
@@ -149,7 +149,7 @@ impl From<AuthError> for Status {
             AuthError::PasswordTooLong => {
                 return Status::new(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
             }
-            AuthError::CertificateRequired => return Status::new(Code::Unauthenticated, why.to_string()),
+            AuthError::CertificateRequired => return Status::new(Code::Unauthenticated, error.to_string()),
         };
         Status::new(code, format!("etcdserver: {text}"))
     }

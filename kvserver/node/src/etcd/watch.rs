@@ -15,11 +15,11 @@
 //! - A watch that cannot be created does not affect the others.
 //! - A progress notification for a revision is sent only after all events up to that revision have been sent.
 
+use crate::etcd::context::ServerContext;
 use crate::etcd::convert;
 use crate::etcd::encoded::{EncodedEvent, EncodedResponse};
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::Status;
 use crate::replication::Watcher;
 use futures::future::join_all;
@@ -73,8 +73,8 @@ struct Group {
 }
 
 /// The watches on one stream.
-struct Stream<'a, N> {
-    ctx: &'a ServerContext<N>,
+struct Stream<'a> {
+    ctx: &'a ServerContext,
     watches: BTreeMap<i64, Rc<Group>>,
     /// The newest group of each kind.
     groups: BTreeMap<Vec<u8>, Rc<Group>>,
@@ -84,26 +84,32 @@ struct Stream<'a, N> {
 }
 
 /// Serves a stream of watches until its caller disconnects.
-pub(crate) async fn watch<N: Node>(
-    ctx: &ServerContext<N>,
+pub(crate) async fn watch(
+    ctx: &ServerContext,
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let (to_caller, mut answered) = mpsc::channel(MAX_QUEUED_RESPONSES);
-    let reading = async {
-        let (watches, groups, tasks) = Default::default();
-        let mut stream = Stream { ctx, watches, groups, tasks, next_id: 0, responses: to_caller };
+    let (sender, mut receiver) = mpsc::channel(MAX_QUEUED_RESPONSES);
+    let read_requests = async {
+        let mut stream = Stream {
+            ctx,
+            watches: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            tasks: JoinSet::new(),
+            next_id: 0,
+            responses: sender,
+        };
         while let Some(request) = requests.next().await? {
             stream.handle_request(request).await?;
         }
         // A caller that has finished sending requests still receives events.
         std::future::pending::<Result<(), Status>>().await
     };
-    let running = async {
+    let send_responses = async {
         let mut queued = Vec::new();
         loop {
             tokio::select! {
-                1.. = answered.recv_many(&mut queued, MAX_QUEUED_RESPONSES) => {
+                1.. = receiver.recv_many(&mut queued, MAX_QUEUED_RESPONSES) => {
                     send_queued(queued.drain(..), responses).await?;
                 }
                 () = responses.disconnected() => return Ok(()),
@@ -111,8 +117,8 @@ pub(crate) async fn watch<N: Node>(
         }
     };
     tokio::select! {
-        ended = reading => ended,
-        ended = running => ended,
+        ended = read_requests => ended,
+        ended = send_responses => ended,
     }
 }
 
@@ -121,7 +127,8 @@ async fn send_queued(
     queued: impl Iterator<Item = QueuedResponse>,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for QueuedResponse { mut response, ids, accepts_fragments } in queued {
         let length = response.encoded_len();
         batch.reserve(ids.len());
@@ -142,9 +149,10 @@ async fn send_queued(
     if batch.is_empty() { Ok(()) } else { responses.send_all(batch).await }
 }
 
-impl<N: Node> Stream<'_, N> {
+impl Stream<'_> {
     async fn send(&self, head: WatchResponse) {
-        let (ids, response) = (vec![head.watch_id], EncodedResponse::new(head, Vec::new()));
+        let ids = vec![head.watch_id];
+        let response = EncodedResponse::new(head, Vec::new());
         // If sending fails, the stream is about to end.
         let _ = self.responses.send(QueuedResponse { response, ids, accepts_fragments: false }).await;
     }
@@ -157,7 +165,8 @@ impl<N: Node> Stream<'_, N> {
             && let Some(group) = self.watches.remove(&cancel.watch_id)
         {
             self.leave(&group, cancel.watch_id);
-            let (header, watch_id) = (self.ctx.current_header(), cancel.watch_id);
+            let header = self.ctx.current_header();
+            let watch_id = cancel.watch_id;
             self.send(WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() }).await;
         }
         if request.progress_request.is_some() {
@@ -171,14 +180,14 @@ impl<N: Node> Stream<'_, N> {
     /// Returns the revision up to which all watches have sent their events.
     async fn sent_up_to(&self) -> Result<Revision, Status> {
         let revisions = self.watches.values().map(|group| {
-            let (requester, answered) = oneshot::channel();
+            let (requester, receiver) = oneshot::channel();
             // Sending fails if the watch has ended.
             let _ = group.requests.send(Request::Progress(requester));
-            answered
+            receiver
         });
-        let answered = join_all(revisions).await;
+        let receiver = join_all(revisions).await;
         let last = self.ctx.with_store(Store::revision)?;
-        Ok(answered.into_iter().flatten().fold(last, Revision::min))
+        Ok(receiver.into_iter().flatten().fold(last, Revision::min))
     }
 
     async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
@@ -189,14 +198,14 @@ impl<N: Node> Stream<'_, N> {
         }
         let mut header = self.ctx.current_header();
         let last = header.as_ref().map_or(0, |header| header.revision);
-        let (first, end) =
-            (if create.key.is_empty() { &[0][..] } else { &create.key }, &create.range_end[..]);
+        let first = if create.key.is_empty() { &[0][..] } else { &create.key };
+        let end = &create.range_end[..];
         let keys = convert::keys(first, end);
-        let caller = match self.ctx.node.authorize(Requirement::Keys(Access::Read, &keys)).await {
-            Err(NodeError::Auth(why)) if why.needs_login() && self.ctx.node.lacks_certificate() => {
+        let caller = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await {
+            Err(NodeError::Auth(error)) if error.needs_login() && self.ctx.session.lacks_certificate() => {
                 // Do not even reveal the revision.
                 header = Some(ResponseHeader::default());
-                Err(denial(why))
+                Err(denial(error))
             }
             // A denial needs the leader's confirmation. Only this watch fails.
             Err(error) => Err(denial(error)),
@@ -230,9 +239,8 @@ impl<N: Node> Stream<'_, N> {
         };
         self.send(WatchResponse { header, watch_id: id, created: true, ..WatchResponse::default() }).await;
         let from = if create.start_revision > 0 { create.start_revision } else { last + 1 };
-        let group = self
-            .join(id, WatchCreateRequest { watch_id: 0, start_revision: 0, ..create }, keys, caller, from)
-            .await;
+        let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
+        let group = self.join(id, create, keys, caller, from).await;
         self.watches.insert(id, group);
         Ok(())
     }
@@ -255,14 +263,16 @@ impl<N: Node> Stream<'_, N> {
         }
         // A set keeps finished tasks until they are collected.
         while self.tasks.try_join_next().is_some() {}
-        let (ids, (requests, received)) = (Rc::new(RefCell::new([id].into())), mpsc::unbounded_channel());
-        let running = RunningGroup {
+        let ids = Rc::new(RefCell::new([id].into()));
+        let (requests, receiver) = mpsc::unbounded_channel();
+        let group_task = RunningGroup {
             ctx: self.ctx.clone(),
             ids: ids.clone(),
             create,
             responses: self.responses.clone(),
         };
-        let task = self.tasks.spawn_local(running.run(Watcher::new(keys, from).for_caller(caller), received));
+        let task =
+            self.tasks.spawn_local(group_task.run(Watcher::new(keys, from).for_caller(caller), receiver));
         let group = Rc::new(Group { kind: kind.clone(), ids, requests, task });
         self.groups.insert(kind, group.clone());
         group
@@ -282,20 +292,20 @@ impl<N: Node> Stream<'_, N> {
 
 /// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to decide whether to log in
 /// again.
-fn denial(why: impl Into<Status>) -> String {
-    let Status { code, text } = why.into();
+fn denial(error: impl Into<Status>) -> String {
+    let Status { code, text } = error.into();
     format!("rpc error: code = {code:?} desc = {text}")
 }
 
 /// The task of a group.
-struct RunningGroup<N> {
-    ctx: ServerContext<N>,
+struct RunningGroup {
+    ctx: ServerContext,
     ids: Rc<RefCell<BTreeSet<i64>>>,
     create: WatchCreateRequest,
     responses: mpsc::Sender<QueuedResponse>,
 }
 
-impl<N: Node> RunningGroup<N> {
+impl RunningGroup {
     async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<Request>) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
@@ -303,14 +313,13 @@ impl<N: Node> RunningGroup<N> {
         loop {
             tokio::select! {
                 events = watcher.events(&replica) => {
-                    let went_on = match events {
+                    let is_connected = match events {
                         Ok(events) => self.send(events).await,
-                        Err(why) => {
-                            self.end(&why).await;
+                        Err(error) => { self.end(&error).await;
                             return;
                         }
                     };
-                    if !went_on {
+                    if !is_connected {
                         return;
                     }
                     if self.create.progress_notify {
@@ -348,7 +357,9 @@ impl<N: Node> RunningGroup<N> {
     }
 
     async fn send(&self, events: Vec<kv_store::Event>) -> bool {
-        let (mut part, mut bytes, mut last) = (Vec::new(), 0, 0);
+        let mut part = Vec::new();
+        let mut bytes = 0;
+        let mut last = 0;
         for event in events {
             let revision = event.revision();
             if bytes >= MAX_RESPONSE_BYTES && revision > last {
@@ -372,30 +383,36 @@ impl<N: Node> RunningGroup<N> {
         self.queue_response(head, events).await
     }
 
-    async fn end(&self, why: &Refusal) {
-        let compact_revision = if let Refusal::Compacted(oldest) = why { *oldest } else { 0 };
-        let cancel_reason = match why {
-            Refusal::Auth(why) => denial(*why),
-            why => Status::from(why.clone()).text.into_owned(),
+    async fn end(&self, error: &Refusal) {
+        let compact_revision = if let Refusal::Compacted(oldest) = error { *oldest } else { 0 };
+        let cancel_reason = match error {
+            Refusal::Auth(error) => denial(*error),
+            error => Status::from(error.clone()).text.into_owned(),
         };
-        let (header, canceled) = (self.ctx.current_header(), true);
-        let head =
-            WatchResponse { header, canceled, compact_revision, cancel_reason, ..WatchResponse::default() };
+        let header = self.ctx.current_header();
+        let head = WatchResponse {
+            header,
+            canceled: true,
+            compact_revision,
+            cancel_reason,
+            ..WatchResponse::default()
+        };
         self.queue_response(head, Vec::new()).await;
     }
 }
 
 /// Splits a large response.
 fn fragments(EncodedResponse { watch_id, content }: &EncodedResponse) -> Vec<EncodedResponse> {
-    let (mut parts, mut rest) = (Vec::new(), &content.events[..]);
+    let mut parts = Vec::new();
+    let mut rest = &content.events[..];
     while !rest.is_empty() {
         let mut bytes = 0;
-        let fitting = rest.iter().take_while(|event| {
+        let fitting_events = rest.iter().take_while(|event| {
             bytes += event.length();
             bytes <= MAX_FRAGMENT_BYTES
         });
         let part;
-        (part, rest) = rest.split_at(fitting.count().max(1));
+        (part, rest) = rest.split_at(fitting_events.count().max(1));
         let head = WatchResponse { watch_id: *watch_id, fragment: !rest.is_empty(), ..content.head.clone() };
         parts.push(EncodedResponse::new(head, part.into()));
     }

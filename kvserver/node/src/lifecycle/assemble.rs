@@ -55,9 +55,10 @@ pub(super) fn assemble(
     opened: Opened,
     host: Rc<dyn Host>,
 ) -> Result<(Acceptor, Rc<Peers>), StartError> {
-    let Opened { wal, book, store, snapshot, last_index } = opened;
-    let admission = open_admission(&settings, book, &wal, last_index, &*host)?;
-    let (meter, migration_index) = (store.meter.clone(), store.migration_index.clone());
+    let Opened { wal, address_book, store, snapshot, last_index } = opened;
+    let admission = open_admission(&settings, address_book, &wal, last_index, &*host)?;
+    let meter = store.meter.clone();
+    let migration_index = store.migration_index.clone();
     let caller = Caller {
         settings: &settings,
         recorder: host.recorder(),
@@ -67,8 +68,8 @@ pub(super) fn assemble(
     };
     let fileless_snapshot =
         snapshot.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
-    let ready = NextSnapshot(Rc::new(RefCell::new(snapshot)));
-    let backend = start_backend(&caller, host.clone(), store, ready.clone(), &wal)?;
+    let next_snapshot = NextSnapshot(Rc::new(RefCell::new(snapshot)));
+    let backend = start_backend(&caller, host.clone(), store, next_snapshot.clone(), &wal)?;
     let engine = Engine { backend, meter, wal };
     // Cannot fail: nothing else sets it.
     let _ = admission.raft.set(engine.raft().clone());
@@ -89,10 +90,10 @@ pub(super) fn assemble(
     let snapshot_requested = watch::Sender::new(false);
     let snapshotter = Snapshotter {
         host: host.clone(),
-        server: engine.clone(),
+        engine: engine.clone(),
         settings: settings.clone(),
         requested: snapshot_requested.clone(),
-        book: admission.book.clone(),
+        address_book: admission.address_book.clone(),
         fileless_snapshot,
     };
     host.spawn(Box::pin(snapshotter.run()));
@@ -107,39 +108,40 @@ pub(super) fn assemble(
         snapshot_requested,
     }));
     start_tasks(&*host, &node, &peers);
-    let raft = RaftInterceptor::new(engine, host.clone(), peers.clone(), ready);
+    let raft = RaftInterceptor::new(engine, host.clone(), peers.clone(), next_snapshot);
     Ok((acceptor(host, node, raft), peers))
 }
 
 /// Records this start, and reads what is known about the other servers.
 fn open_admission(
     settings: &Settings,
-    book: AddressBook,
+    address_book: AddressBook,
     wal: &Wal,
-    last: Index,
+    last_index: Index,
     host: &dyn Host,
 ) -> Result<Rc<Admission>, StartError> {
     let identity = ServerIdentity {
         disk: wal.snapshots().disk(),
         start: wal.incarnation(),
         drawn: host.draw(0..=u64::MAX),
-        members: book.initial_members.clone(),
+        members: address_book.initial_members.clone(),
     };
-    let starts = origin::record_start(&book.dir, (identity.start, identity.drawn), wal.first_segment());
+    let earlier_starts =
+        origin::record_start(&address_book.dir, (identity.start, identity.drawn), wal.first_segment());
     let history = DiskHistory {
-        takes_part: false,
-        starts: starts.map_err(failed_to("record the server's start"))?,
-        last,
+        is_participating: false,
+        starts: earlier_starts.map_err(failed_to("record the server's start"))?,
+        last_index,
     };
-    let disks =
-        Disks::open(&book.dir, identity, history).map_err(|error| StartError::Other(error.to_string()))?;
+    let disks = Disks::open(&address_book.dir, identity, history)
+        .map_err(|error| StartError::Other(error.to_string()))?;
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
-    let roster = Roster::open(&book.dir).map_err(failed_to("read the data directory"))?;
-    if tls.is_some() && book.stage() == Stage::Checking && !book.newly_listed.is_empty() {
+    let roster = Roster::open(&address_book.dir).map_err(failed_to("read the data directory"))?;
+    if tls.is_some() && address_book.stage() == Stage::Checking && !address_book.newly_listed.is_empty() {
         // This is how an operator introduces the current members to a server that knows none of them.
-        roster.report(last, book.newly_listed.clone());
+        roster.report(last_index, address_book.newly_listed.clone());
     }
-    Ok(Admission::new(Rc::new(disks), Rc::new(book), tls, roster))
+    Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster))
 }
 
 /// Starts Raft with this cluster's service.
@@ -147,23 +149,30 @@ fn start_backend(
     caller: &Caller<'_>,
     host: Rc<dyn Host>,
     store: NodeStore,
-    ready: NextSnapshot,
+    next_snapshot: NextSnapshot,
     wal: &Wal,
 ) -> Result<Backend, StartError> {
     let settings = caller.settings;
-    let (me, config) =
-        (settings.me, settings.raft_config(caller.admission.book.initial_members.iter().copied()));
-    let (meter, store) = (store.meter.clone(), Box::new(store));
-    Ok(match caller.admission.book.service {
+    let me = settings.me;
+    let config = settings.raft_config(caller.admission.address_book.initial_members.iter().copied());
+    let meter = store.meter.clone();
+    let store = Box::new(store);
+    Ok(match caller.admission.address_book.service {
         Service::Lab => {
-            let (ends, limits) = (caller.ends(), settings.limits());
-            let hooks = Box::new(NodeHooks { meter, ready });
+            let ends = caller.ends();
+            let limits = settings.limits();
+            let hooks = Box::new(NodeHooks { meter, next_snapshot });
             Backend::Lab(KvServer::start_from(host, me, ends, config, limits, store, hooks)?)
         }
         Service::Store => {
             let recorder = host.recorder().clone();
-            let machine =
-                NodeMachine { store: StoreMachine::default(), epoch: Epoch::New, meter, ready, recorder };
+            let machine = NodeMachine {
+                store: StoreMachine::default(),
+                epoch: Epoch::New,
+                meter,
+                next_snapshot,
+                recorder,
+            };
             let ends = caller.store_ends();
             let store = StoreServer::start(host, me, ends, config, store, machine, wal.clone())?;
             // A leader's handshake precedes its messages. The disk history in it is as new as the calls.
@@ -175,7 +184,8 @@ fn start_backend(
 }
 
 fn acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor) -> Acceptor {
-    let (engine, admission) = (&node.router.engine, &node.admission);
+    let engine = &node.router.engine;
+    let admission = &node.admission;
     let store = match &engine.backend {
         Backend::Store(store) => Some(store),
         Backend::Lab(_) => None,
@@ -193,7 +203,7 @@ fn acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor)
         cluster: node.settings.cluster.clone(),
         me: node.settings.me,
         admission: admission.clone(),
-        refused: RefCell::default(),
+        last_refusals: RefCell::default(),
         is_stopping: false.into(),
         raft: if store.is_some() { Purpose::StoreRaft } else { Purpose::Raft },
         services: Services {
@@ -213,15 +223,16 @@ fn acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor)
 /// Starts the tasks that create, join or rejoin the cluster, and those that maintain it.
 fn start_tasks(host: &dyn Host, node: &Targets, peers: &Rc<Peers>) {
     let Targets { settings, admission, router, members, migration, issuer, health, .. } = node;
-    let (engine, book) = (&router.engine, &admission.book);
-    match book.stage() {
+    let engine = &router.engine;
+    let address_book = &admission.address_book;
+    match address_book.stage() {
         Stage::New => {
             host.spawn(Box::pin(Bootstrap { settings: settings.clone(), peers: peers.clone() }.run()))
         }
         Stage::Checking => host.spawn(Box::pin(peers.clone().rejoin())),
         Stage::Joining | Stage::Returning | Stage::Member | Stage::Excluded => {}
     }
-    if book.is_joining.get() {
+    if address_book.is_joining.get() {
         host.spawn(Box::pin(join(settings.clone(), peers.clone())));
     }
     if let Some(size) = settings.size {
@@ -230,7 +241,7 @@ fn start_tasks(host: &dyn Host, node: &Targets, peers: &Rc<Peers>) {
     if settings.max_history_age.is_some() || settings.max_history_revisions.is_some() {
         host.spawn(Box::pin(router.clone().enforce_retention(settings.clone())));
     }
-    if book.service == Service::Lab {
+    if address_book.service == Service::Lab {
         host.spawn(Box::pin(migration.clone().watch()));
     } else if admission.tls.is_some() {
         host.spawn(Box::pin(issuer.clone().follow_rotations()));
@@ -238,7 +249,7 @@ fn start_tasks(host: &dyn Host, node: &Targets, peers: &Rc<Peers>) {
     if settings.fsync {
         host.spawn(Box::pin(peers.clone().report_progress(engine.wal.clone())));
     }
-    host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), book.clone())));
+    host.spawn(Box::pin(log_roles(engine.clone(), engine.meter.clone(), address_book.clone())));
     host.spawn(Box::pin(members.clone().watch_space()));
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// The state that a server has read from its data directory.
 pub struct Opened {
     pub(crate) wal: Wal,
-    pub(crate) book: AddressBook,
+    pub(crate) address_book: AddressBook,
     pub(super) store: NodeStore,
     /// The snapshot from which Raft starts, and its machine; `None` if there is no snapshot yet.
     pub(super) snapshot: Option<(Snap, DiskMachine)>,
@@ -33,15 +33,15 @@ pub(super) async fn open(
     settings: &Settings,
     dir: &DataDir,
     metrics: Arc<Metrics>,
-    follows: Option<Service>,
+    peer_service: Option<Service>,
 ) -> Result<Opened, StartError> {
     origin::check(dir, settings)?;
     let mut wal = dir.open_log(settings)?;
     let saved = wal.load();
     let is_unused = saved == Saved::default();
     // A stored term alone does not determine the service.
-    let last = saved.log.last_index();
-    let has_entries = saved.snap.is_some() || last > 0;
+    let last_index = saved.log.last_index();
+    let has_entries = saved.snap.is_some() || last_index > 0;
     if has_entries {
         // A server that has cluster data no longer needs the backup.
         remove_backup(dir).map_err(failed_to("delete the restored backup"))?;
@@ -49,47 +49,48 @@ pub(super) async fn open(
     if has_entries && saved.snap.is_none() {
         require_snapshot(dir, settings.me).map_err(failed_to("start"))?;
     }
-    let remembered =
+    let stored_cluster =
         read_cluster(dir).map_err(failed_to("read the cluster information in the data directory"))?;
     // The server may have been started with the full member list before the cluster added it. In that case its data
     // directory is still empty.
-    let begins = |(initial_members, _): &(Vec<Server>, Service)| {
+    let was_never_added = |(initial_members, _): &(Vec<Server>, Service)| {
         is_unused
             && !settings.join.is_empty()
             && initial_members.len() > 1
             && initial_members.contains(&settings.me)
     };
-    let initial = if remembered.as_ref().is_some_and(|initial_members| !begins(initial_members)) {
+    let initial = if stored_cluster.as_ref().is_some_and(|cluster| !was_never_added(cluster)) {
         None
     } else if !settings.join.is_empty() {
         let disk = wal.snapshots().disk();
         Some(join::fetch_cluster_info(settings, disk).await?)
     } else if settings.members.len() == 1 {
         // There are no other servers that could have data.
-        let (places, cluster) = (settings.members.clone(), settings.cluster.clone());
+        let addresses = settings.members.clone();
+        let cluster = settings.cluster.clone();
         // Earlier versions did not store the initial members.
         let service = if has_entries { Service::Lab } else { settings.service.unwrap_or_default() };
-        Some(InitialCluster { initial_members: vec![settings.me], addresses: places, cluster, service })
+        Some(InitialCluster { initial_members: vec![settings.me], addresses, cluster, service })
     } else {
         None
     };
-    let known = initial.as_ref().map(|initial| initial.service);
-    let known = known.or(remembered.as_ref().map(|(_, service)| *service));
-    let mut service =
-        Service::choose(settings.service, known.or(has_entries.then_some(Service::Lab)), follows);
+    let known_service = initial.as_ref().map(|initial| initial.service);
+    let known_service = known_service.or(stored_cluster.as_ref().map(|(_, service)| *service));
+    let known_service = known_service.or(has_entries.then_some(Service::Lab));
+    let mut service = Service::choose(settings.service, known_service, peer_service);
     if service == Service::Lab
-        && (follows == Some(Service::Store) || has_migrated(&saved.log, wal.committed_at_open()))
+        && (peer_service == Some(Service::Store) || has_migrated(&saved.log, wal.committed_at_open()))
     {
         service = Service::Store;
-        let remembered = remembered.filter(|_| initial.is_none());
-        record_migration(dir, remembered).map_err(failed_to("record the migration to the store"))?;
+        let stored_cluster = stored_cluster.filter(|_| initial.is_none());
+        record_migration(dir, stored_cluster).map_err(failed_to("record the migration to the store"))?;
     }
     service.check(settings.service)?;
-    let book = AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
-    let book = book.map_err(failed_to("store the servers' addresses"))?;
+    let address_book = AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
+    let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
     // To check a trace, the judge needs a file for every snapshot.
     let trailing = if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
-    let (store, first) = replay_committed(wal.clone(), saved, trailing, Meter::new(metrics))
+    let (store, snapshot) = replay_committed(wal.clone(), saved, trailing, Meter::new(metrics))
         .map_err(failed_to("read the snapshot"))?;
-    Ok(Opened { wal, book, store, snapshot: first, last_index: last })
+    Ok(Opened { wal, address_book, store, snapshot, last_index })
 }

@@ -34,7 +34,7 @@ pub struct Process {
     has_opened: bool,
     next_start: Option<NextStart>,
     /// The service that the other servers run.
-    follows: Option<Service>,
+    peer_service: Option<Service>,
 }
 
 /// A server that is listening.
@@ -60,7 +60,7 @@ pub enum Exit {
 impl Process {
     /// Creates the process of the server with these settings.
     pub fn new(settings: Settings, metrics: Arc<Metrics>) -> Process {
-        Process { settings, metrics, has_opened: false, next_start: None, follows: None }
+        Process { settings, metrics, has_opened: false, next_start: None, peer_service: None }
     }
 
     /// Reads the data directory. A new server that is to join a cluster also asks that cluster.
@@ -77,13 +77,13 @@ impl Process {
             }
         }
         match self.next_start.take() {
-            Some(NextStart::Service(service)) => self.follows = Some(service),
+            Some(NextStart::Service(service)) => self.peer_service = Some(service),
             Some(NextStart::Restore) => restore::create_cluster(dir, &self.settings).await?,
             Some(NextStart::Join(addresses)) => self.settings.join = addresses,
             None => {}
         }
         loop {
-            match open(&self.settings, dir, self.metrics.clone(), self.follows).await {
+            match open(&self.settings, dir, self.metrics.clone(), self.peer_service).await {
                 // The server that created a cluster from the same backup is no longer available.
                 Err(StartError::Join(error)) if has_backup().unwrap_or(false) => {
                     tracing::warn!("{error}");
@@ -99,7 +99,8 @@ impl Process {
     /// # Errors
     /// Returns an error if it cannot listen, or a file cannot be used.
     pub async fn start(&self, opened: Opened, recorder: Option<Recorder>) -> Result<Running, StartError> {
-        let (settings, options) = (&self.settings, HostOptions { elapsed: unix_time(), seed: None });
+        let settings = &self.settings;
+        let options = HostOptions { elapsed: unix_time(), seed: None };
         let host = match recorder {
             Some(recorder) => RealHost::with_recorder(recorder, options),
             None => RealHost::without_disk(
@@ -114,7 +115,8 @@ impl Process {
             .await
             .map_err(failed_to(format!("listen on {}", settings.listen)))?;
         let (acceptor, peers) = assemble(Rc::new(settings.clone()), opened, host.clone())?;
-        let (sessions, address) = (acceptor.services.clients.sessions.clone(), listener.local_addr());
+        let sessions = acceptor.services.clients.sessions.clone();
+        let address = listener.local_addr();
         let mut running = Running { host, sessions, address, peers, listeners: Listeners::new(acceptor) };
         running.listen(listener);
         Ok(running)
@@ -125,7 +127,8 @@ impl Process {
     /// # Errors
     /// Returns the reason if the server has failed.
     pub async fn stop(&mut self, server: Running, exit: Exit) -> Result<bool, StartError> {
-        let (engine, admission) = (&server.sessions.node.router.engine, &server.peers.admission);
+        let engine = &server.sessions.node.router.engine;
+        let admission = &server.peers.admission;
         // Persist the commit index for the next start, when no other server may be available.
         engine.wal.committed(engine.raft().state().commit_index);
         server.host.end();
@@ -134,11 +137,11 @@ impl Process {
             return Err(StartError::Other(message));
         }
         if let Err(error) =
-            admission.disks.save().and_then(|()| origin::record_clean_shutdown(&admission.book.dir))
+            admission.disks.save().and_then(|()| origin::record_clean_shutdown(&admission.address_book.dir))
         {
             tracing::warn!("cannot record the clean shutdown: {error}");
         }
-        self.next_start = admission.book.next_start.take();
+        self.next_start = admission.address_book.next_start.take();
         Ok(exit == Exit::Restart)
     }
 }
@@ -158,7 +161,7 @@ impl Running {
     pub async fn interrupted(&self) -> Exit {
         tokio::select! {
             message = self.host.ended() => Exit::Failed(message.unwrap_or_default()),
-            () = self.peers.admission.book.restart.notified() => Exit::Restart,
+            () = self.peers.admission.address_book.restart.notified() => Exit::Restart,
         }
     }
 

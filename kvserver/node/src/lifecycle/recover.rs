@@ -14,8 +14,7 @@ use crate::etcd::KEEP_REVISION;
 use crate::membership::announcements::Announcements;
 use crate::requests::metadata::Metadata;
 use crate::secrets;
-use crate::settings::Service;
-use crate::settings::Settings;
+use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{Marker, clear, read_marked_cluster, write_cluster};
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
@@ -41,14 +40,14 @@ pub struct RecoveryReport {
 
 /// Opens the data directory of a stopped server. Also returns the initial members of its cluster, and the service.
 pub(crate) fn open(dir: &DataDir, settings: &Settings) -> Result<(Wal, (Vec<Server>, Service)), StartError> {
-    let first = read_marked_cluster(dir, Some(Marker::Recovering))
+    let cluster = read_marked_cluster(dir, Some(Marker::Recovering))
         .map_err(failed_to("read the cluster information in the data directory"))?;
-    let Some(first) = first else {
-        let why =
+    let Some(cluster) = cluster else {
+        let message =
             format!("{} contains no cluster data; there is nothing to recover", settings.data.display());
-        return Err(StartError::Other(why));
+        return Err(StartError::Other(message));
     };
-    Ok((dir.open_log(settings)?, first))
+    Ok((dir.open_log(settings)?, cluster))
 }
 
 impl DataDir {
@@ -57,14 +56,18 @@ impl DataDir {
     /// # Errors
     /// Fails in the same cases.
     pub async fn recover(&self, settings: &Settings) -> Result<RecoveryReport, StartError> {
-        let (mut wal, (first, service)) = open(self, settings)?;
-        let (saved, confirmed) = (wal.load(), wal.committed_at_open());
-        let (snapshots, last) = (wal.snapshots(), saved.log.last_index());
+        let (mut wal, (initial_members, service)) = open(self, settings)?;
+        let saved = wal.load();
+        let commit_index = wal.committed_at_open();
+        let snapshots = wal.snapshots();
+        let last_index = saved.log.last_index();
         let mut machine =
-            rebuild_machine(&saved, last, &snapshots).map_err(failed_to("read the snapshot"))?;
-        let told = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
-        let members = saved.log.members_at(last).map(|(_, members)| members.clone()).or(told);
-        let before = members.unwrap_or_else(|| Membership::of(first)).voters().iter().copied().collect();
+            rebuild_machine(&saved, last_index, &snapshots).map_err(failed_to("read the snapshot"))?;
+        let snapshot_members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
+        let members =
+            saved.log.members_at(last_index).map(|(_, members)| members.clone()).or(snapshot_members);
+        let previous_voters =
+            members.unwrap_or_else(|| Membership::of(initial_members)).voters().iter().copied().collect();
 
         match service {
             // The server may have been down during the migration to the store.
@@ -72,13 +75,11 @@ impl DataDir {
             Service::Lab => machine.default_to_lab(),
         }
         let keys = machine.view().count();
-        let (place, name) = (
-            (last + 1, saved.hard.term + 1),
-            format!("{}, recovered from {}", settings.cluster, settings.me),
-        );
-        create_single_server_cluster(self, settings.me, wal, place, Marker::Recovering, machine, &name)
+        let position = (last_index + 1, saved.hard.term + 1);
+        let name = format!("{}, recovered from {}", settings.cluster, settings.me);
+        create_single_server_cluster(self, settings.me, wal, position, Marker::Recovering, machine, &name)
             .await?;
-        Ok(RecoveryReport { keys, last_index: last, commit_index: confirmed, previous_voters: before })
+        Ok(RecoveryReport { keys, last_index, commit_index, previous_voters })
     }
 
     /// Like [`adopt`](crate::adopt), in this directory.
@@ -101,20 +102,20 @@ pub(crate) async fn create_single_server_cluster(
     me: Server,
     mut wal: Wal,
     (index, term): (Index, Term),
-    mark: Marker,
+    marker: Marker,
     mut machine: DiskMachine,
     name: &str,
 ) -> Result<(), StartError> {
-    let since_1970 = labrpc::system::unix_time();
+    let since_epoch = labrpc::system::unix_time();
     let service = match &mut machine {
         DiskMachine::Store(log) => {
             // No cluster sustains a million writes per second, so this exceeds every revision in any cluster created
             // from this data, even if the data is used twice.
-            let microseconds = Revision::try_from(since_1970.as_micros()).unwrap_or_default();
+            let microseconds = Revision::try_from(since_epoch.as_micros()).unwrap_or_default();
             let store = &mut log.machine.store;
             store.take_metadata(Announcements::NAME);
             store.replace_token_key(secrets::token_key());
-            match mark {
+            match marker {
                 Marker::Restoring if store.take_metadata(KEEP_REVISION).is_some() => {}
                 Marker::Restoring => store.start_from_backup(microseconds),
                 // The other servers may have committed different entries.
@@ -125,11 +126,11 @@ pub(crate) async fn create_single_server_cluster(
         DiskMachine::Lab(_) | DiskMachine::New => Service::Lab,
     };
     // Until the marker is removed, no server may run with this data.
-    mark.set(dir).map_err(failed_to("write to the data directory"))?;
+    marker.set(dir).map_err(failed_to("write to the data directory"))?;
     // Store the name first: from then on, servers from the previous cluster are rejected.
-    let name = format!("{name} ({:x})", since_1970.as_nanos());
-    let written = write_cluster(dir, &[me], service, Some(&name)).and_then(|()| clear(dir));
-    written.map_err(failed_to("store the new cluster's information"))?;
+    let name = format!("{name} ({:x})", since_epoch.as_nanos());
+    let result = write_cluster(dir, &[me], service, Some(&name)).and_then(|()| clear(dir));
+    result.map_err(failed_to("store the new cluster's information"))?;
 
     write_and_sync(&mut wal, vec![Write::Hard(Hard { term, vote: None })]).await?;
     let snapshot = wal.snapshots().write(index, term, |out| machine.save(out));
@@ -140,7 +141,7 @@ pub(crate) async fn create_single_server_cluster(
     write_and_sync(&mut wal, vec![Write::Snapshot(snapshot.to_snap()), Write::Compact { upto: index }])
         .await?;
     wal.committed(index);
-    mark.remove(dir).map_err(failed_to("mark the data directory as complete"))
+    marker.remove(dir).map_err(failed_to("mark the data directory as complete"))
 }
 
 async fn write_and_sync(wal: &mut Wal, writes: Vec<Write>) -> Result<(), StartError> {

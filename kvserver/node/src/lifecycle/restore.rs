@@ -21,16 +21,16 @@ const BUFFER_BYTES: usize = 1 << 16;
 
 /// Copies a stream while it is being read, and computes its digest.
 struct Tee<R, W> {
-    from: R,
-    to: W,
+    reader: R,
+    writer: W,
     hasher: Xxh3Default,
 }
 
 impl<R: Read, W: Write> Read for Tee<R, W> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = self.from.read(out)?;
-        self.hasher.update(&out[..count]);
-        self.to.write_all(&out[..count])?;
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.reader.read(buffer)?;
+        self.hasher.update(&buffer[..count]);
+        self.writer.write_all(&buffer[..count])?;
         Ok(count)
     }
 }
@@ -42,23 +42,25 @@ impl DataDir {
     /// Fails in the same cases.
     pub async fn restore(&self, settings: &Settings, backup: impl Read) -> Result<u64, StartError> {
         let dir = self;
-        let known =
+        let stored_cluster =
             read_cluster(dir).map_err(failed_to("read the cluster information in the data directory"))?;
         let refuse = || {
-            let why = format!(
+            let message = format!(
                 "{} already contains cluster data; choose another directory, or delete it",
                 settings.data.display()
             );
-            Err(StartError::Other(why))
+            Err(StartError::Other(message))
         };
-        if known.is_some() || stored_backup(dir).map_err(failed_to("read the data directory"))?.is_some() {
+        if stored_cluster.is_some()
+            || stored_backup(dir).map_err(failed_to("read the data directory"))?.is_some()
+        {
             return refuse();
         }
         // Write the marker first, so that a server started after an interruption reports that the data is incomplete.
         if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
-            let marked =
+            let result =
                 dir.folder.create(INCOMPLETE).and_then(|file| file.sync()).and_then(|()| dir.folder.sync());
-            marked.map_err(failed_to("store the backup"))?;
+            result.map_err(failed_to("store the backup"))?;
         }
         let mut wal = dir.open_log(settings)?;
         // Early versions did not store the initial members.
@@ -66,20 +68,20 @@ impl DataDir {
             return refuse();
         }
         drop(wal);
-        let kept = dir.folder.create(INCOMPLETE).map_err(failed_to("store the backup"))?;
-        let mut from = Tee {
-            from: backup,
-            to: BufWriter::with_capacity(BUFFER_BYTES, FileCursor::new(&*kept)),
+        let file = dir.folder.create(INCOMPLETE).map_err(failed_to("store the backup"))?;
+        let mut tee = Tee {
+            reader: backup,
+            writer: BufWriter::with_capacity(BUFFER_BYTES, FileCursor::new(&*file)),
             hasher: Xxh3Default::new(),
         };
         let keys =
-            crate::replication::load(&mut from).map_err(failed_to("read the backup"))?.machine.store.count();
+            crate::replication::load(&mut tee).map_err(failed_to("read the backup"))?.machine.store.count();
         // Copy any bytes after the last key, too.
-        let copied =
-            io::copy(&mut from, &mut io::sink()).and_then(|_| from.to.flush()).and_then(|()| kept.sync());
-        let named = copied
-            .and_then(|()| dir.folder.rename(INCOMPLETE, &format!("{PREFIX}{:016x}", from.hasher.digest())));
-        named.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
+        let result =
+            io::copy(&mut tee, &mut io::sink()).and_then(|_| tee.writer.flush()).and_then(|()| file.sync());
+        let result = result
+            .and_then(|()| dir.folder.rename(INCOMPLETE, &format!("{PREFIX}{:016x}", tee.hasher.digest())));
+        result.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
         if settings.members.len() == 1 {
             create_cluster(dir, settings).await?;
         }
@@ -95,9 +97,9 @@ pub(crate) async fn complete(dir: &DataDir, settings: &Settings) -> Result<(), S
     if stored_backup(dir).map_err(failed_to("read the data directory"))?.is_none() {
         return Ok(());
     }
-    let known = read_marked_cluster(dir, Some(Marker::Restoring))
+    let stored_cluster = read_marked_cluster(dir, Some(Marker::Restoring))
         .map_err(failed_to("read the cluster information in the data directory"))?;
-    if Marker::Restoring.is_set(dir) || (known.is_none() && settings.members.len() == 1) {
+    if Marker::Restoring.is_set(dir) || (stored_cluster.is_none() && settings.members.len() == 1) {
         return create_cluster(dir, settings).await;
     }
     Ok(())
@@ -106,8 +108,8 @@ pub(crate) async fn complete(dir: &DataDir, settings: &Settings) -> Result<(), S
 /// Creates a cluster from the stored backup, with this server as its only member. If this is interrupted, running it
 /// again completes it.
 pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
-    let kept = stored_backup(dir).map_err(failed_to("read the data directory"))?;
-    let Some(digest) = kept else { return Ok(()) };
+    let digest = stored_backup(dir).map_err(failed_to("read the data directory"))?;
+    let Some(digest) = digest else { return Ok(()) };
     let backup = dir.folder.open(&format!("{PREFIX}{digest}")).and_then(|file| {
         crate::replication::load(BufReader::with_capacity(BUFFER_BYTES, FileCursor::new(&*file)))
     });
@@ -116,13 +118,13 @@ pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result
     log.executed = ExecutedRequests::default();
     let mut wal = dir.open_log(settings)?;
     let saved = wal.load();
-    let place = (saved.log.last_index() + 1, saved.hard.term + 1);
+    let position = (saved.log.last_index() + 1, saved.hard.term + 1);
     let name = format!("{}{NAME_SEPARATOR}{digest} on {}", settings.cluster, settings.me);
     create_single_server_cluster(
         dir,
         settings.me,
         wal,
-        place,
+        position,
         Marker::Restoring,
         DiskMachine::Store(Box::new(log)),
         &name,

@@ -7,29 +7,32 @@ use raft::core::Role;
 use std::rc::Rc;
 
 /// Runs until the server stops.
-pub(crate) async fn log_roles(server: Engine, meter: Rc<Meter>, book: Rc<AddressBook>) {
-    let (mut told, mut last_leader, mut candidate) = (None, None, 0);
+pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc<AddressBook>) {
+    let mut logged = None;
+    let mut last_leader = None;
+    let mut candidate_term = 0;
     loop {
-        let moved = server.raft().moved();
-        let state = server.raft().state();
-        let now = (state.term, state.role == Role::Leader, state.leader_id);
-        meter.is_leader.set(now.1);
-        book.update_removed(server.raft());
-        if state.role == Role::Candidate && candidate < state.term {
-            candidate = state.term;
+        let moved = engine.raft().moved();
+        let state = engine.raft().state();
+        let is_leader = state.role == Role::Leader;
+        let current = (state.term, is_leader, state.leader_id);
+        meter.is_leader.set(is_leader);
+        address_book.update_removed(engine.raft());
+        if state.role == Role::Candidate && candidate_term < state.term {
+            candidate_term = state.term;
             meter.metrics.elections.inc();
         }
         if state.leader_id.is_some() && state.leader_id != last_leader {
             last_leader = state.leader_id;
             meter.metrics.leader_changes.inc();
         }
-        if told != Some(now) {
+        if logged != Some(current) {
             match state.leader_id {
-                _ if now.1 => tracing::info!(term = state.term, "leads"),
+                _ if is_leader => tracing::info!(term = state.term, "leads"),
                 Some(leader) => tracing::info!(term = state.term, "following {leader}"),
                 None => tracing::info!(term = state.term, "no leader"),
             }
-            told = Some(now);
+            logged = Some(current);
         }
         moved.await;
     }

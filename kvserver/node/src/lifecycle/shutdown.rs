@@ -14,10 +14,10 @@ const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The server's own protocol cannot announce a shutdown, so requests that are on their way get this long to be refused.
 const REFUSAL_PERIOD: Duration = Duration::from_millis(50);
 
-pub(super) async fn finish_requests(listeners: &Listeners, server: &Engine) {
+pub(super) async fn finish_requests(listeners: &Listeners, engine: &Engine) {
     let start = Instant::now();
     let _ = timeout_at(start + ETCD_TIMEOUT, listeners.drain_clients()).await;
-    let Backend::Store(store) = &server.backend else { return };
+    let Backend::Store(store) = &engine.backend else { return };
     store.is_stopping.set(true);
     loop {
         sleep(REFUSAL_PERIOD).await;

@@ -44,12 +44,16 @@ pub(crate) struct Moved {
     pub(crate) urls: Vec<String>,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("all 255 member IDs have been used; create a new cluster and restore a snapshot there")]
+pub(crate) struct IdsExhausted;
+
 /// Returns the `host:port` of a peer URL, if it is valid.
 pub(crate) fn address_of(url: &str) -> Option<&str> {
     let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
     let (host, port) = address.rsplit_once(':')?;
-    let is_host = |letter: char| letter.is_ascii_alphanumeric() || "-._:[]".contains(letter);
-    (!host.is_empty() && host.chars().all(is_host) && port.parse::<u16>().is_ok()).then_some(address)
+    let is_host_char = |character: char| character.is_ascii_alphanumeric() || "-._:[]".contains(character);
+    (!host.is_empty() && host.chars().all(is_host_char) && port.parse::<u16>().is_ok()).then_some(address)
 }
 
 impl Metadata for Announcements {
@@ -58,12 +62,10 @@ impl Metadata for Announcements {
 
 impl Announcements {
     /// Returns the ID for a new server. `known` are the current and former members.
-    pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, String> {
+    pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, IdsExhausted> {
         let invited = self.invitations.values().filter_map(|invitation| Some(invitation.used.as_ref()?.0));
         let last = known.into_iter().chain(self.added.keys().copied()).chain(invited).max();
-        let none_left =
-            "all 255 member IDs have been used; create a new cluster and restore a snapshot there";
-        last.and_then(|last| last.0.checked_add(1)).map(Server).ok_or_else(|| none_left.to_owned())
+        last.and_then(|last| last.0.checked_add(1)).map(Server).ok_or(IdsExhausted)
     }
 
     /// Whether a server must not become a voter until it is promoted.

@@ -15,7 +15,7 @@
 use crate::peers::address_book::{AddressBook, NextStart, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
-use crate::peers::control::ClusterView;
+use crate::peers::control::{ClusterView, QueryError};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::format_servers;
 use crate::storage::stored_backup::NAME_SEPARATOR;
@@ -34,7 +34,7 @@ const FAST_ROUNDS: u32 = 40;
 const ROUNDS_BEFORE_LOG: u32 = 10;
 
 /// The response from each of the other listed servers, or the reason it did not respond.
-type Answers = BTreeMap<Server, Result<ClusterView, String>>;
+type Responses = BTreeMap<Server, Result<ClusterView, QueryError>>;
 /// The service run by each server that responded.
 type Services = BTreeMap<Server, Service>;
 
@@ -58,9 +58,9 @@ struct NewServer<'a> {
     me: Server,
     disk: u64,
     /// The configured initial members.
-    list: &'a [Server],
+    initial_members: &'a [Server],
     /// The servers that an operator has excluded from the bootstrap.
-    without: &'a BTreeSet<Server>,
+    excluded_servers: &'a BTreeSet<Server>,
     /// The configured cluster name.
     cluster: &'a str,
     /// If this server has a backup to restore, the cluster name shared by all servers with that backup.
@@ -68,12 +68,13 @@ struct NewServer<'a> {
 }
 
 impl NewServer<'_> {
-    fn decide(&self, answers: &Answers) -> NextStep {
-        let NewServer { me, list, .. } = self;
-        let answered = || answers.iter().filter_map(|(server, answer)| Some((server, answer.as_ref().ok()?)));
-        let created = || answered().filter(|(_, view)| view.created);
-        let remembered = |view: &ClusterView| view.disks.get(me).map(|met| met.disk == self.disk);
-        if let Some((server, _)) = created().find(|(_, view)| remembered(view) == Some(false)) {
+    fn decide(&self, responses: &Responses) -> NextStep {
+        let NewServer { me, initial_members, .. } = self;
+        let responders =
+            || responses.iter().filter_map(|(server, response)| Some((server, response.as_ref().ok()?)));
+        let created = || responders().filter(|(_, view)| view.created);
+        let is_same_disk = |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
+        if let Some((server, _)) = created().find(|(_, view)| is_same_disk(view) == Some(false)) {
             return NextStep::Wait(format!(
                 "{server} has a different disk ID on record for {me}, so {me} has lost its data, possibly including \
                  acknowledged writes. Replace it: start a server with a new ID, an empty data directory and \
@@ -82,10 +83,10 @@ impl NewServer<'_> {
             ));
         }
         let name = format!("{}{NAME_SEPARATOR}", self.cluster);
-        let restored = || answered().filter(|(_, view)| view.cluster.starts_with(&name));
-        if let Some(own) = self.restored
+        let restored = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
+        if let Some(own_name) = self.restored
             && let Some((server, _)) =
-                restored().chain(created()).find(|(_, view)| !view.cluster.starts_with(own))
+                restored().chain(created()).find(|(_, view)| !view.cluster.starts_with(own_name))
         {
             return NextStep::Wait(format!(
                 "{me} was restored from a backup, but {server} has different data. Either restore the same \
@@ -105,7 +106,8 @@ impl NewServer<'_> {
                 format_servers(&view.initial_members)
             ));
         }
-        if let Some((server, view)) = answered().find(|(_, view)| view.initial_members != *list) {
+        if let Some((server, view)) = responders().find(|(_, view)| view.initial_members != *initial_members)
+        {
             return NextStep::Wait(format!(
                 "{server} has a different list of initial members ({}); give all servers the same list",
                 format_servers(&view.initial_members)
@@ -113,22 +115,24 @@ impl NewServer<'_> {
         }
         // If no server in the cluster has this disk on record, then either none of them has seen this server, or they
         // run an earlier version that does not record disk IDs. In that case, all servers must respond.
-        if created().any(|(_, view)| remembered(view) == Some(true)) {
+        if created().any(|(_, view)| is_same_disk(view) == Some(true)) {
             return NextStep::Follow;
         }
-        let silent = answers.iter().filter_map(|(server, answer)| Some((*server, answer.as_ref().err()?)));
-        let silent: Vec<_> = silent.filter(|(server, _)| !self.without.contains(server)).collect();
+        let silent =
+            responses.iter().filter_map(|(server, response)| Some((*server, response.as_ref().err()?)));
+        let silent: Vec<_> = silent.filter(|(server, _)| !self.excluded_servers.contains(server)).collect();
         if !silent.is_empty() {
-            let each: Vec<String> = silent.iter().map(|(server, why)| format!("{server}: {why}")).collect();
+            let reasons: Vec<String> =
+                silent.iter().map(|(server, reason)| format!("{server}: {reason}")).collect();
             return NextStep::Wait(format!(
                 "a new cluster is only created once all of its servers have responded, because a missing server may \
                  hold data. Missing: {}",
-                each.join("; ")
+                reasons.join("; ")
             ));
         }
         match restored().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
             // When an operator has excluded servers, this server does not wait for the first one.
-            Some(first) if first == *me || (self.restored.is_some() && !self.without.is_empty()) => {
+            Some(first) if first == *me || (self.restored.is_some() && !self.excluded_servers.is_empty()) => {
                 return NextStep::Restore;
             }
             Some(first) => {
@@ -138,10 +142,10 @@ impl NewServer<'_> {
             }
             None => {}
         }
-        let first = answered().map(|(server, _)| *server).chain([*me]).min();
+        let first = responders().map(|(server, _)| *server).chain([*me]).min();
         if created().next().is_some() {
             NextStep::Follow
-        } else if first == Some(*me) || !self.without.is_empty() {
+        } else if first == Some(*me) || !self.excluded_servers.is_empty() {
             NextStep::Create
         } else {
             NextStep::Wait(
@@ -161,62 +165,72 @@ pub(crate) struct Bootstrap {
 impl Bootstrap {
     /// Completes when this server is a member of a cluster.
     pub(crate) async fn run(self) {
-        let Admission { book, disks, .. } = &*self.peers.admission;
-        let (me, mut rounds, mut told) = (book.me(), 0, String::new());
-        while book.stage() == Stage::New {
-            let (answers, services) = self.query_peers().await;
-            let other = self.service_mismatch(&answers, &services);
-            if let Some(service) = other.as_ref().and_then(|(_, follow)| *follow) {
-                return book.restart_as(NextStart::Service(service));
+        let Admission { address_book, disks, .. } = &*self.peers.admission;
+        let me = address_book.me();
+        let mut rounds = 0;
+        let mut logged_reason = String::new();
+        while address_book.stage() == Stage::New {
+            let (responses, services) = self.query_peers().await;
+            let mismatch = self.service_mismatch(&responses, &services);
+            if let Some(service) = mismatch.as_ref().and_then(|(_, switch_to)| *switch_to) {
+                return address_book.restart_as(NextStart::Service(service));
             }
-            let without = book.without.borrow().clone();
+            let excluded = address_book.excluded_servers.borrow().clone();
             let new_server = NewServer {
                 me,
-                disk: disks.own.disk,
-                list: &book.initial_members,
-                without: &without,
+                disk: disks.identity.disk,
+                initial_members: &address_book.initial_members,
+                excluded_servers: &excluded,
                 cluster: &self.settings.cluster,
-                restored: Some(&*book.cluster).filter(|name| **name != self.settings.cluster),
+                restored: Some(&*address_book.cluster).filter(|name| **name != self.settings.cluster),
             };
-            let next = match (new_server.decide(&answers), other) {
-                (NextStep::Wait(why), _) => NextStep::Wait(why),
-                (_, Some((why, _))) => NextStep::Wait(why),
-                (next, _) => next,
+            let step = match (new_server.decide(&responses), mismatch) {
+                (NextStep::Wait(reason), _) => NextStep::Wait(reason),
+                (_, Some((reason, _))) => NextStep::Wait(reason),
+                (step, _) => step,
             };
-            match next {
-                NextStep::Wait(why) => {
+            match step {
+                NextStep::Wait(reason) => {
                     // Give servers that were started together a moment to come up.
-                    if rounds > ROUNDS_BEFORE_LOG && told != why {
-                        tracing::info!("waiting: {why}");
-                        told = why.clone();
+                    if rounds > ROUNDS_BEFORE_LOG && logged_reason != reason {
+                        tracing::info!("waiting: {reason}");
+                        logged_reason = reason.clone();
                     }
-                    book.wait_reason.replace(why);
+                    address_book.wait_reason.replace(reason);
                 }
-                NextStep::Restore => return book.restart_as(NextStart::Restore),
-                NextStep::Join(server) => return book.restart_as(NextStart::Join(book.addresses_of(server))),
-                next => {
-                    let known = answers.into_values().flatten().flat_map(|view| view.disks);
-                    let written = disks.learn(me, known).and_then(|()| book.record_creation());
-                    match written {
-                        Ok(()) if next == NextStep::Create => tracing::info!("created the cluster"),
+                NextStep::Restore => return address_book.restart_as(NextStart::Restore),
+                NextStep::Join(server) => {
+                    return address_book.restart_as(NextStart::Join(address_book.addresses_of(server)));
+                }
+                step => {
+                    let known_disks = responses.into_values().flatten().flat_map(|view| view.disks);
+                    let result = disks.learn(me, known_disks).and_then(|()| address_book.record_creation());
+                    match result {
+                        Ok(()) if step == NextStep::Create => tracing::info!("created the cluster"),
                         Ok(()) => tracing::info!("joined the new cluster"),
-                        Err(why) => tracing::error!("cannot record that the cluster was created: {why}"),
+                        Err(reason) => {
+                            tracing::error!("cannot record that the cluster was created: {reason}")
+                        }
                     }
                 }
             }
             rounds += 1;
-            let pause = RETRY_INTERVALS[usize::from(rounds > FAST_ROUNDS)];
+            let delay = RETRY_INTERVALS[usize::from(rounds > FAST_ROUNDS)];
             // Woken early when an operator excludes missing servers, or when a cluster member connects.
-            let _ = timeout(pause, book.recheck.notified()).await;
+            let _ = timeout(delay, address_book.recheck.notified()).await;
         }
     }
 
     /// Checks whether another server runs a different service. Returns an explanation, and the service to adopt if this
     /// server should switch.
-    fn service_mismatch(&self, answers: &Answers, services: &Services) -> Option<(String, Option<Service>)> {
-        let own = self.peers.admission.book.service;
-        let is_created = |server: &Server| matches!(&answers[server], Ok(view) if view.created);
-        if services.iter().any(|(server, service)| *service == own && is_created(server)) {
+    fn service_mismatch(
+        &self,
+        responses: &Responses,
+        services: &Services,
+    ) -> Option<(String, Option<Service>)> {
+        let own_service = self.peers.admission.address_book.service;
+        let is_created = |server: &Server| matches!(&responses[server], Ok(view) if view.created);
+        if services.iter().any(|(server, service)| *service == own_service && is_created(server)) {
             // An existing cluster runs this server's service, so servers with a different one cannot join it.
             return None;
         }
@@ -224,63 +238,72 @@ impl Bootstrap {
         // it either selected it explicitly or supports nothing else.
         let (server, other) = services
             .iter()
-            .filter(|(_, service)| **service != own)
+            .filter(|(_, service)| **service != own_service)
             .max_by_key(|(server, service)| (is_created(server), **service == Service::Lab))?;
-        let follow = self.settings.service.is_none() && (is_created(server) || *other == Service::Lab);
-        let why = format!(
-            "{server} runs the service `{other}`, but this server runs `{}`; use the same version and the \
-             same `--service` on all servers",
-            own
+        let should_switch = self.settings.service.is_none() && (is_created(server) || *other == Service::Lab);
+        let reason = format!(
+            "{server} runs the service `{other}`, but this server runs `{own_service}`; use the same version and the \
+             same `--service` on all servers"
         );
-        Some((why, follow.then_some(*other)))
+        Some((reason, should_switch.then_some(*other)))
     }
 
     /// Queries all other servers in the list.
-    async fn query_peers(&self) -> (Answers, Services) {
-        let others = self.peers.admission.book.initial_members.iter();
-        let answers = others.filter_map(|server| Some((*server, self.peers.get(*server).ok()?))).map(
+    async fn query_peers(&self) -> (Responses, Services) {
+        let others = self.peers.admission.address_book.initial_members.iter();
+        let requests = others.filter_map(|server| Some((*server, self.peers.get(*server).ok()?))).map(
             async |(server, peer)| {
                 let response = timeout(RESPONSE_TIMEOUT, peer.cluster_info()).await;
-                (server, response.unwrap_or_else(|_| Err("request timed out".to_owned())))
+                (server, response.unwrap_or(Err(QueryError::TimedOut)))
             },
         );
-        let told = join_all(answers).await;
-        let services = told.iter().filter_map(|(server, told)| Some((*server, told.as_ref().ok()?.1)));
+        let responses = join_all(requests).await;
+        let services =
+            responses.iter().filter_map(|(server, response)| Some((*server, response.as_ref().ok()?.1)));
         let services = services.collect();
-        (told.into_iter().map(|(server, told)| (server, told.map(|(view, _)| view))).collect(), services)
+        (
+            responses
+                .into_iter()
+                .map(|(server, response)| (server, response.map(|(view, _)| view)))
+                .collect(),
+            services,
+        )
     }
 }
 
 /// Creates the cluster without these servers, as requested by an operator.
-pub(crate) async fn create_without(book: &AddressBook, without: BTreeSet<Server>) -> Result<(), NodeError> {
+pub(crate) async fn create_without(
+    address_book: &AddressBook,
+    excluded: BTreeSet<Server>,
+) -> Result<(), NodeError> {
     // With a restored backup, one server has to restart to create the cluster, so the client sends this request twice.
-    let is_done = book.cluster.contains(NAME_SEPARATOR)
-        && !book.initial_members.iter().any(|member| without.contains(member));
-    if book.stage() != Stage::New && is_done {
+    let is_done = address_book.cluster.contains(NAME_SEPARATOR)
+        && !address_book.initial_members.iter().any(|member| excluded.contains(member));
+    if address_book.stage() != Stage::New && is_done {
         return Ok(());
     }
-    if book.stage() != Stage::New {
+    if address_book.stage() != Stage::New {
         return Err(NodeError::Invalid(format!(
             "{} already belongs to a cluster; nothing was changed",
-            book.me()
+            address_book.me()
         )));
     }
-    let left = book.initial_members.iter().filter(|server| !without.contains(server)).count();
-    if without.contains(&book.me()) || left * 2 <= book.initial_members.len() {
+    let remaining = address_book.initial_members.iter().filter(|server| !excluded.contains(server)).count();
+    if excluded.contains(&address_book.me()) || remaining * 2 <= address_book.initial_members.len() {
         return Err(NodeError::Invalid(format!(
             "bootstrapping a cluster of {} servers requires at least {} of them; if fewer remain, start them with a \
              shorter list in `cluster.nodes`",
-            book.initial_members.len(),
-            book.initial_members.len() / 2 + 1
+            address_book.initial_members.len(),
+            address_book.initial_members.len() / 2 + 1
         )));
     }
-    book.without.replace(without);
-    book.recheck.notify_one();
-    let mut stage = book.watch();
+    address_book.excluded_servers.replace(excluded);
+    address_book.recheck.notify_one();
+    let mut stage = address_book.watch();
     let created = stage.wait_for(|stage| *stage != Stage::New);
     let created = timeout(3 * RESPONSE_TIMEOUT, created).await.is_ok();
-    book.without.take();
-    if created { Ok(()) } else { Err(NodeError::Invalid(book.wait_reason.borrow().clone())) }
+    address_book.excluded_servers.take();
+    if created { Ok(()) } else { Err(NodeError::Invalid(address_book.wait_reason.borrow().clone())) }
 }
 
 #[cfg(test)]
@@ -290,57 +313,70 @@ mod tests {
 
     const LIST: [Server; 3] = [Server(1), Server(2), Server(3)];
 
-    fn view(created: bool, initial_members: &[Server], disks: &[(u8, u64)]) -> Result<ClusterView, String> {
-        let met =
-            |(server, disk): &(u8, u64)| (Server(*server), DiskIdentity { disk: *disk, start: 1, drawn: 0 });
+    fn view(
+        created: bool,
+        initial_members: &[Server],
+        disks: &[(u8, u64)],
+    ) -> Result<ClusterView, QueryError> {
+        let identity =
+            |(server, disk): &(u8, u64)| (Server(*server), DiskIdentity { disk: *disk, start: 1, nonce: 0 });
         Ok(ClusterView {
             created,
             initial_members: initial_members.to_vec(),
-            places: BTreeMap::new(),
-            disks: disks.iter().map(met).collect(),
+            addresses: BTreeMap::new(),
+            disks: disks.iter().map(identity).collect(),
             cluster: "kv".to_owned(),
         })
     }
 
     /// Returns the next step for server `me`, whose disk ID is 7, given these responses.
-    fn decide(me: u8, without: &[u8], answers: [Result<ClusterView, String>; 2]) -> NextStep {
-        decide_restored(me, without, None, answers)
+    fn decide(me: u8, excluded: &[u8], responses: [Result<ClusterView, QueryError>; 2]) -> NextStep {
+        decide_restored(me, excluded, None, responses)
     }
 
     fn decide_restored(
         me: u8,
-        without: &[u8],
+        excluded: &[u8],
         restored: Option<&str>,
-        answers: [Result<ClusterView, String>; 2],
+        responses: [Result<ClusterView, QueryError>; 2],
     ) -> NextStep {
-        let without = without.iter().copied().map(Server).collect();
+        let excluded = excluded.iter().copied().map(Server).collect();
         let others = LIST.into_iter().filter(|server| server.0 != me);
-        let new_server =
-            NewServer { me: Server(me), disk: 7, list: &LIST, without: &without, cluster: "kv", restored };
-        new_server.decide(&others.zip(answers).collect())
+        let new_server = NewServer {
+            me: Server(me),
+            disk: 7,
+            initial_members: &LIST,
+            excluded_servers: &excluded,
+            cluster: "kv",
+            restored,
+        };
+        new_server.decide(&others.zip(responses).collect())
     }
 
-    fn new() -> Result<ClusterView, String> {
+    fn new() -> Result<ClusterView, QueryError> {
         view(false, &LIST, &[])
     }
 
-    fn assert_waits_for(next: NextStep, words: &str) {
-        assert!(matches!(&next, NextStep::Wait(why) if why.contains(words)), "{next:?}");
+    fn timed_out() -> Result<ClusterView, QueryError> {
+        Err(QueryError::TimedOut)
+    }
+
+    fn assert_waits_for(step: NextStep, expected: &str) {
+        assert!(matches!(&step, NextStep::Wait(reason) if reason.contains(expected)), "{step:?}");
     }
 
     #[test]
     fn the_first_server_creates_the_cluster_once_all_have_answered() {
         assert_eq!(decide(1, &[], [new(), new()]), NextStep::Create);
         assert_waits_for(decide(2, &[], [new(), new()]), "the first listed server");
-        assert_waits_for(decide(1, &[], [new(), Err("away".to_owned())]), "Missing: s3: away");
+        assert_waits_for(decide(1, &[], [new(), timed_out()]), "Missing: s3: request timed out");
         assert_waits_for(decide(1, &[], [new(), view(false, &LIST[..2], &[])]), "s3 has a different list");
     }
 
     #[test]
     fn missing_servers_must_be_excluded_by_name() {
-        let away = || Err("away".to_owned());
-        assert_eq!(decide(2, &[1], [away(), new()]), NextStep::Create);
-        assert_waits_for(decide(2, &[3], [away(), new()]), "Missing: s1");
+        assert_eq!(decide(2, &[1], [timed_out(), new()]), NextStep::Create);
+        assert_waits_for(decide(2, &[3], [timed_out(), new()]), "Missing: s1");
         // A server that responds and has data is taken into account even if it was excluded.
         assert_waits_for(decide(2, &[1], [view(true, &LIST, &[(2, 6)]), new()]), "lost its data");
     }
@@ -348,29 +384,33 @@ mod tests {
     #[test]
     fn an_existing_cluster_accepts_only_its_initial_disks() {
         let created = |disks| view(true, &LIST, disks);
-        assert_eq!(decide(3, &[], [created(&[(3, 7)]), Err("away".to_owned())]), NextStep::Follow);
+        assert_eq!(decide(3, &[], [created(&[(3, 7)]), timed_out()]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created(&[(3, 6)]), new()]), "lost its data");
         assert_waits_for(decide(3, &[], [created(&[]), created(&[(3, 6)])]), "lost its data");
         // No server has seen this one before, but that is conclusive only if all of them have responded.
         assert_eq!(decide(3, &[], [created(&[]), created(&[])]), NextStep::Follow);
-        assert_waits_for(decide(3, &[], [created(&[]), Err("away".to_owned())]), "Missing: s2");
+        assert_waits_for(decide(3, &[], [created(&[]), timed_out()]), "Missing: s2");
     }
 
     #[test]
     fn servers_with_the_same_backup_form_one_cluster() {
-        let called = |name: &str, view: Result<ClusterView, String>| {
+        let with_name = |name: &str, view: Result<ClusterView, QueryError>| {
             view.map(|view| ClusterView { cluster: name.to_owned(), ..view })
         };
-        let (a, b) = ("kv, restored from backup a", "kv, restored from backup b");
-        let same = || called(a, new());
-        assert_eq!(decide_restored(1, &[], Some(a), [same(), same()]), NextStep::Restore);
-        assert_waits_for(decide_restored(2, &[], Some(a), [same(), same()]), "for s1 to restore the backup");
-        assert_waits_for(decide_restored(1, &[], Some(a), [same(), Err("away".to_owned())]), "Missing: s3");
-        assert_waits_for(decide_restored(1, &[], Some(b), [same(), new()]), "s2 has different data");
+        let a = "kv, restored from backup a";
+        let b = "kv, restored from backup b";
+        let same_backup = || with_name(a, new());
+        assert_eq!(decide_restored(1, &[], Some(a), [same_backup(), same_backup()]), NextStep::Restore);
+        assert_waits_for(
+            decide_restored(2, &[], Some(a), [same_backup(), same_backup()]),
+            "for s1 to restore the backup",
+        );
+        assert_waits_for(decide_restored(1, &[], Some(a), [same_backup(), timed_out()]), "Missing: s3");
+        assert_waits_for(decide_restored(1, &[], Some(b), [same_backup(), new()]), "s2 has different data");
         // A server without the backup does not create the cluster.
-        assert_waits_for(decide(1, &[], [same(), new()]), "for s2 to restore the backup");
+        assert_waits_for(decide(1, &[], [same_backup(), new()]), "for s2 to restore the backup");
         assert_eq!(decide_restored(2, &[], Some(a), [new(), new()]), NextStep::Restore);
-        let created = || called(&format!("{a} on s1 (1f)"), view(true, &LIST[..1], &[]));
+        let created = || with_name(&format!("{a} on s1 (1f)"), view(true, &LIST[..1], &[]));
         assert_eq!(decide_restored(2, &[], Some(a), [created(), new()]), NextStep::Join(Server(1)));
         assert_eq!(decide(3, &[], [created(), new()]), NextStep::Join(Server(1)));
         assert_waits_for(decide_restored(2, &[], Some(b), [created(), new()]), "s1 has different data");
@@ -382,7 +422,7 @@ mod tests {
 
     #[test]
     fn a_new_server_is_told_to_join_an_existing_cluster() {
-        let alone = view(true, &LIST[..1], &[]);
-        assert_waits_for(decide(2, &[], [alone, new()]), "`--cluster-join` and the address of s1");
+        let single_server = view(true, &LIST[..1], &[]);
+        assert_waits_for(decide(2, &[], [single_server, new()]), "`--cluster-join` and the address of s1");
     }
 }

@@ -16,15 +16,11 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 impl Members {
     /// Transfers leadership to `to`, or by default to the server with the most complete log. Returns the new leader.
     pub(crate) async fn hand_over(&self, to: Option<Server>) -> Result<Server, NodeError> {
-        let (me, raft) = (self.settings.me, &self.raft);
+        let me = self.settings.me;
+        let raft = &self.raft;
         if let Some(leader) = raft.state().leader_id.filter(|leader| *leader != me && !is_forwarded()) {
-            return self
-                .peers
-                .get(leader)?
-                .node
-                .transfer(context(), to)
-                .await
-                .unwrap_or(Err(NodeError::NoLeader));
+            let response = self.peers.get(leader)?.node.transfer(context(), to).await;
+            return response.unwrap_or(Err(NodeError::NoLeader));
         }
         if let Some(to) = to.filter(|to| {
             *to != me && !self.router.engine.wal.space().low && raft.state().role == Role::Leader
@@ -35,9 +31,9 @@ impl Members {
                  server first"
             )));
         }
-        raft.transfer(to).await.map_err(|why| match why {
+        raft.transfer(to).await.map_err(|error| match error {
             ChangeError::NotLeader(_) => NodeError::NoLeader,
-            why => NodeError::Invalid(why.to_string()),
+            error => NodeError::Invalid(error.to_string()),
         })?;
         if to == Some(me) {
             return Ok(me);
@@ -61,17 +57,22 @@ impl Members {
     /// Transfers leadership to a server that has disk space for writes and is nearly caught up, if there is one. Called
     /// when this leader's disk is nearly full.
     async fn hand_over_for_space(&self) {
-        let (raft, members) = (&self.raft, self.raft.members());
-        let (last, heard) = (raft.state().last_index, raft.heard());
-        let lag = |server: &Server| last.saturating_sub(heard.get(server).map_or(0, |heard| heard.matched));
-        let near =
+        let raft = &self.raft;
+        let members = self.raft.members();
+        let last = raft.state().last_index;
+        let progress = raft.heard();
+        let lag = |server: &Server| {
+            last.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
+        };
+        let candidates =
             members.voters().iter().filter(|voter| **voter != self.settings.me && lag(voter) <= MAX_LAG);
-        let with_room =
-            near.map(|voter| async { self.has_space(*voter).await.filter(|room| *room).map(|_| *voter) });
-        let Some(to) = join_all(with_room).await.into_iter().flatten().min_by_key(lag) else { return };
+        let with_space = candidates.map(|voter| async {
+            self.has_space(*voter).await.filter(|has_space| *has_space).map(|_| *voter)
+        });
+        let Some(to) = join_all(with_space).await.into_iter().flatten().min_by_key(lag) else { return };
         tracing::warn!("the disk is nearly full; transferring leadership to {to}");
-        if let Err(why) = raft.transfer(Some(to)).await {
-            tracing::warn!("{to} has not become the leader yet: {why}");
+        if let Err(error) = raft.transfer(Some(to)).await {
+            tracing::warn!("{to} has not become the leader yet: {error}");
         }
     }
 

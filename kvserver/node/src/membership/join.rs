@@ -4,9 +4,8 @@ use crate::error::StartError;
 use crate::peers::address_book::{InitialCluster, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::Peers;
-use crate::peers::control::{ClusterView, ControlRpcClient, query_server};
-use crate::settings::Service;
-use crate::settings::Settings;
+use crate::peers::control::{ClusterView, ControlRpcClient, QueryError, query_server};
+use crate::settings::{Service, Settings};
 use crate::storage::stored_backup::remove_backup;
 use futures::future::join_all;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
@@ -36,51 +35,65 @@ fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cl
 /// disk.
 pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result<InitialCluster, StartError> {
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
-    let end = Instant::now() + RESPONSE_TIMEOUT;
-    let failed = |why: String| StartError::Join(format!("cannot join cluster `{}`: {why}", settings.cluster));
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
+    let join_error =
+        |reason: String| StartError::Join(format!("cannot join cluster `{}`: {reason}", settings.cluster));
     loop {
-        let why = match first_response(settings, &tls).await {
+        let error = match first_response(settings, &tls).await {
             Ok((ClusterView { disks, .. }, _))
-                if disks.get(&settings.me).is_some_and(|met| met.disk != disk) =>
+                if disks.get(&settings.me).is_some_and(|known| known.disk != disk) =>
             {
                 let me = settings.me;
-                return Err(failed(format!(
+                return Err(join_error(format!(
                     "ID {me} has already been used with a different disk. Give this server an ID that has never \
                      been used in this cluster. To replace the old server, also pass `--cluster-replace {me}`. If \
                      server names are zero-based, as in a StatefulSet, `cluster.nodes` must contain the first name, \
                      for example kv-0"
                 )));
             }
-            Ok((ClusterView { created: true, initial_members, places, cluster, .. }, service)) => {
-                return Ok(InitialCluster { initial_members, addresses: places, cluster, service });
+            Ok((ClusterView { created: true, initial_members, addresses, cluster, .. }, service)) => {
+                return Ok(InitialCluster { initial_members, addresses, cluster, service });
             }
             Ok(_) => "it has not been created yet; its servers are still waiting for each other".to_owned(),
-            Err(why) => why,
+            Err(reason) => reason.to_string(),
         };
-        if Instant::now() >= end {
-            return Err(failed(why));
+        if Instant::now() >= deadline {
+            return Err(join_error(error));
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
+/// Why no server has described the cluster.
+#[derive(Debug, thiserror::Error)]
+enum NoResponse {
+    #[error("no address was given")]
+    NoAddress,
+    /// The last address that was tried, and its error.
+    #[error("{0}: {1}")]
+    Failed(String, QueryError),
+}
+
 /// Returns the cluster information and service from the first server that responds.
-async fn first_response(settings: &Settings, tls: &Option<Tls>) -> Result<(ClusterView, Service), String> {
-    let mut last = "no address was given".to_owned();
+async fn first_response(
+    settings: &Settings,
+    tls: &Option<Tls>,
+) -> Result<(ClusterView, Service), NoResponse> {
+    let mut last_error = NoResponse::NoAddress;
     for address in &settings.join {
         match query(settings, tls, address).await {
             Ok(response) => return Ok(response),
-            Err(error) => last = format!("{address}: {error}"),
+            Err(error) => last_error = NoResponse::Failed(address.clone(), error),
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 async fn query(
     settings: &Settings,
     tls: &Option<Tls>,
     address: &str,
-) -> Result<(ClusterView, Service), String> {
+) -> Result<(ClusterView, Service), QueryError> {
     let name = Some(settings.cluster.clone());
     let hello =
         Hello { cluster: name, from: settings.me.into(), to: None, purpose: Purpose::Control, card: None };
@@ -89,63 +102,58 @@ async fn query(
         let connection = Connection::through(address, tcp::Options::default(), handshake);
         ControlRpcClient::from(End::over_tcp(settings.me.into(), Rc::new(|| None), connection))
     };
-    let other = cluster(settings, tls, vec![address.to_owned()]);
-    let status = async || {
-        other.ask(async |node| node.status(context()).await).await.map_err(|error| error.to_string())
-    };
+    let client = cluster(settings, tls, vec![address.to_owned()]);
+    let status = async || Ok(client.ask(async |node| node.status(context()).await).await?);
     query_server(control, status).await
 }
 
 /// Makes this server a member. It has never been one, but may have begun to catch up before it restarted.
 pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
-    let book = &peers.admission.book;
+    let address_book = &peers.admission.address_book;
     // Cannot fail, because this task holds the address book.
-    let _ = book.watch().wait_for(|stage| matches!(stage, Stage::Joining | Stage::Member)).await;
+    let _ = address_book.watch().wait_for(|stage| matches!(stage, Stage::Joining | Stage::Member)).await;
     request_membership(&settings, &peers.admission, &peers.raft).await;
     let is_learner = peers.raft.members().learners().contains(&settings.me);
     tracing::info!("joined the cluster{}", if is_learner { "" } else { " as a voter" });
-    if let Err(error) = book.finish_joining().and(remove_backup(&book.dir)) {
+    if let Err(error) = address_book.finish_joining().and(remove_backup(&address_book.dir)) {
         tracing::warn!("cannot clean up the data directory: {error}");
     }
 }
 
 async fn request_membership(settings: &Settings, admission: &Admission, raft: &Raft) {
-    let Admission { book, tls, .. } = admission;
+    let Admission { address_book, tls, .. } = admission;
     let mut addresses = settings.join.clone();
     // This server knows more addresses from an earlier run or from other servers.
-    for (server, known) in book.entries() {
-        if server != settings.me && !addresses.contains(&known.address) {
-            addresses.push(known.address);
+    for (server, entry) in address_book.entries() {
+        if server != settings.me && !addresses.contains(&entry.address) {
+            addresses.push(entry.address);
         }
     }
     if tls.is_some() {
         // Once the leader has announced this ID, only servers that have met it before can tell it from a removed one.
-        let _ = timeout(
-            GREETING_TIMEOUT,
-            join_all(addresses.iter().map(|address| query(settings, tls, address))),
-        )
-        .await;
+        let greetings = addresses.iter().map(|address| query(settings, tls, address));
+        let _ = timeout(GREETING_TIMEOUT, join_all(greetings)).await;
     }
     let mut servers = cluster(settings, tls, addresses.clone());
     let address = settings.members.get(&settings.me);
-    let mut told = None;
+    let mut logged_reason = None;
     // A joint configuration may still be discarded.
     while raft.members().is_joint() || !raft.members().is_voter(settings.me) {
-        let asked = servers
+        let response = servers
             .request(async |node| {
                 node.join(context(), settings.me, address.cloned(), settings.replaces).await
             })
             .await;
-        if matches!(asked, Ok(Err(NodeError::Auth(_)))) {
+        if matches!(response, Ok(Err(NodeError::Auth(_)))) {
             // The next server may remember this one.
             addresses.rotate_left(1);
             servers = cluster(settings, tls, addresses.clone());
         }
-        let why = match asked {
+        let error = match response {
             Ok(Ok(())) => return,
-            Ok(Err(why @ NodeError::Invalid(_))) => {
+            Ok(Err(error @ NodeError::Invalid(_))) => {
                 // The reason may be temporary, such as a server that is down.
-                tracing::error!("the cluster has not added this server yet: {why}");
+                tracing::error!("the cluster has not added this server yet: {error}");
                 tokio::time::sleep(25 * RETRY_DELAY).await;
                 continue;
             }
@@ -158,12 +166,12 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
                 settings.me,
                 address.map_or("ADDRESS", String::as_str)
             ),
-            Ok(Err(why)) => why.to_string(),
-            Err(why) => why.to_string(),
+            Ok(Err(error)) => error.to_string(),
+            Err(reason) => reason.to_string(),
         };
-        if told.as_ref() != Some(&why) {
-            tracing::info!("joining the cluster: {why}");
-            told = Some(why);
+        if logged_reason.as_ref() != Some(&error) {
+            tracing::info!("joining the cluster: {error}");
+            logged_reason = Some(error);
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -9,12 +9,12 @@ use crate::membership::announcements::Announcements;
 use crate::membership::permits::Permits;
 use crate::peers::address_book::AddressBook;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
+use crate::peers::control::QueryError;
 use crate::peers::peer_rpc::{gossip, merge_gossip};
 use crate::requests::router::Router;
 use crate::settings::{DIFFERENT_SERVICE_HINT, Settings};
 use crate::storage::cluster_files::format_servers;
 use futures::future::join_all;
-use kv_cluster::describe_rpc_error;
 use kv_cluster::protocol::{Disk, NodeError};
 use kv_cluster::tolerance::ClusterHealth;
 use labrpc::context;
@@ -45,7 +45,7 @@ const MAX_FAILED_CHECKS: u32 = 6;
 #[derive(Clone)]
 struct Change {
     /// The new members.
-    wanted: Membership,
+    target: Membership,
     /// The result; `None` while the change is in progress.
     outcome: watch::Receiver<Option<Result<(), ChangeError>>>,
 }
@@ -57,21 +57,22 @@ pub(crate) struct Members {
     pub(super) router: Rc<Router>,
     pub(super) peers: Rc<Peers>,
     pub(crate) permits: Permits,
-    book: Rc<AddressBook>,
+    address_book: Rc<AddressBook>,
     /// The last change on this leader, kept so that retried requests can find it.
     last_change: RefCell<Option<Change>>,
 }
 
 impl Members {
     pub(crate) fn new(settings: Rc<Settings>, router: Rc<Router>, peers: Rc<Peers>) -> Members {
-        let (raft, book) = (peers.raft.clone(), peers.admission.book.clone());
+        let raft = peers.raft.clone();
+        let address_book = peers.admission.address_book.clone();
         Members {
             settings,
             raft,
             router,
             peers,
             permits: Permits::default(),
-            book,
+            address_book,
             last_change: RefCell::default(),
         }
     }
@@ -82,67 +83,73 @@ impl Members {
         self: &Rc<Self>,
         server: Server,
         address: Option<String>,
-        instead_of: Option<Server>,
+        replaces: Option<Server>,
     ) -> Result<(), NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let asked = self.peers.get(leader)?.node.join(context(), server, address, instead_of).await;
-            return asked.unwrap_or(Err(NodeError::NoLeader));
+            let response = self.peers.get(leader)?.node.join(context(), server, address, replaces).await;
+            return response.unwrap_or(Err(NodeError::NoLeader));
         }
         let members = self.raft.members();
-        if let Some(gone) = instead_of.filter(|gone| !self.book.knows(*gone) || *gone == server) {
+        if let Some(removed) =
+            replaces.filter(|removed| !self.address_book.knows(*removed) || *removed == server)
+        {
             return Err(NodeError::Invalid(format!(
-                "{server} cannot replace {gone}: the server being replaced must be another member of this cluster \
+                "{server} cannot replace {removed}: the server being replaced must be another member of this cluster \
                  (members: {})",
                 format_servers(members.voters())
             )));
         }
-        let announced = self.announcements();
-        if let Some(id) = address.as_ref().and_then(|at| announced.added_at(at)).filter(|id| *id != server) {
+        let announcements = self.announcements();
+        if let Some(id) =
+            address.as_ref().and_then(|address| announcements.added_at(address)).filter(|id| *id != server)
+        {
             return Err(NodeError::Invalid(format!(
                 "`etcdctl member add` has reserved the ID {id} for the address of {server}; start it with `--id {id}`"
             )));
         }
-        let stays_learner = announced.is_learner(server) && address.is_some() && !members.is_voter(server);
+        let stays_learner =
+            announcements.is_learner(server) && address.is_some() && !members.is_voter(server);
         if !members.all().contains(&server) {
-            let at = address.clone().or_else(|| self.book.entry(server).map(|known| known.address));
-            let staying = members.all().into_iter().filter(|member| Some(*member) != instead_of);
-            if let Some(at) = at
-                && let Some(old) = self.book.server_at(&at, staying).await
+            let known_address =
+                address.clone().or_else(|| self.address_book.entry(server).map(|entry| entry.address));
+            let remaining = members.all().into_iter().filter(|member| Some(*member) != replaces);
+            if let Some(address) = known_address
+                && let Some(old_member) = self.address_book.server_at(&address, remaining).await
             {
                 return Err(NodeError::Invalid(format!(
-                    "cannot add {server}: {at} is the address of the member {old}. If that machine was reinstalled, \
-                     restart {server} with `--cluster-replace {old}`, or run `kv cluster leave {old}`"
+                    "cannot add {server}: {address} is the address of the member {old_member}. If that machine was reinstalled, \
+                     restart {server} with `--cluster-replace {old_member}`, or run `kv cluster leave {old_member}`"
                 )));
             }
             self.introduce(server, address).await?;
         }
-        let mut wanted = self.members_without(&members, instead_of);
+        let mut target = self.members_without(&members, replaces);
         if stays_learner {
-            let learners = wanted.learners().clone();
+            let learners = target.learners().clone();
             return self
-                .change_members(&members, wanted.with_learners(learners.into_iter().chain([server])))
+                .change_members(&members, target.with_learners(learners.into_iter().chain([server])))
                 .await;
         }
-        let voters = Membership::of(wanted.voters().iter().copied().chain([server]));
-        wanted = voters.with_learners(wanted.learners().iter().copied().filter(|learner| *learner != server));
-        self.change_members(&members, wanted).await?;
+        let voters = Membership::of(target.voters().iter().copied().chain([server]));
+        target = voters.with_learners(target.learners().iter().copied().filter(|learner| *learner != server));
+        self.change_members(&members, target).await?;
         self.forget_announcements(server).await
     }
 
     /// Removes a server from the cluster.
     pub(crate) async fn remove_member(self: &Rc<Self>, server: Server) -> Result<(), NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let asked = self.peers.get(leader)?.node.leave(context(), server).await;
-            return asked.unwrap_or(Err(NodeError::NoLeader));
+            let response = self.peers.get(leader)?.node.leave(context(), server).await;
+            return response.unwrap_or(Err(NodeError::NoLeader));
         }
         let members = self.raft.members();
-        if !self.book.knows(server) {
+        if !self.address_book.knows(server) {
             if self.announcements().added.contains_key(&server) {
                 return self.forget_announcements(server).await;
             }
-            let all = format_servers(members.voters());
+            let voters = format_servers(members.voters());
             return Err(NodeError::Invalid(format!(
-                "{server} is not a member of this cluster (members: {all})"
+                "{server} is not a member of this cluster (members: {voters})"
             )));
         }
         if members.voters().iter().all(|voter| *voter == server) {
@@ -156,9 +163,11 @@ impl Members {
 
     /// Returns the voters and the announced learners, except for one server. Other learners belong to a change that is
     /// in progress or has failed.
-    fn members_without(&self, members: &Membership, gone: Option<Server>) -> Membership {
-        let (announced, stays) = (self.announcements(), |server: &Server| Some(*server) != gone);
-        let learners = members.learners().iter().copied().filter(|learner| announced.is_learner(*learner));
+    fn members_without(&self, members: &Membership, removed: Option<Server>) -> Membership {
+        let announcements = self.announcements();
+        let stays = |server: &Server| Some(*server) != removed;
+        let learners =
+            members.learners().iter().copied().filter(|learner| announcements.is_learner(*learner));
         Membership::of(members.voters().iter().copied().filter(stays)).with_learners(learners.filter(stays))
     }
 
@@ -176,9 +185,9 @@ impl Members {
         if self.router.store().is_err() {
             return Ok(());
         }
-        let forget = |all: &mut Announcements| {
-            all.added.remove(&server);
-            all.moved.remove(&server);
+        let forget = |announcements: &mut Announcements| {
+            announcements.added.remove(&server);
+            announcements.moved.remove(&server);
             Ok(())
         };
         self.router.update_metadata(forget).await
@@ -191,107 +200,112 @@ impl Members {
                 "invalid server {server}; IDs are numbers from 1 to 255"
             )));
         };
-        let book = &self.book;
-        let Some(at) = address.clone().or_else(|| book.entry(server).map(|place| place.address)) else {
+        let address_book = &self.address_book;
+        let Some(new_address) =
+            address.clone().or_else(|| address_book.entry(server).map(|entry| entry.address))
+        else {
             return Err(NodeError::Invalid(format!("the address of {server} is unknown; specify it")));
         };
-        let end = Instant::now() + RESPONSE_TIMEOUT;
-        book.restrict_address(server, Some(at.clone()));
-        let met = loop {
-            let asked = async {
-                let told = newcomer.own.gossip(context(), gossip(book, &self.raft)).await;
-                let told = told.map_err(|why| describe_rpc_error(&why))?;
-                newcomer.cluster_info().await.map(|(_, service)| (told, service))
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        address_book.restrict_address(server, Some(new_address.clone()));
+        let result = loop {
+            let request = async {
+                let peer_gossip = newcomer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
+                let peer_gossip = peer_gossip.map_err(QueryError::Rpc)?;
+                newcomer.cluster_info().await.map(|(_, service)| (peer_gossip, service))
             };
-            let why = match timeout_at(end, asked).await.ok() {
-                Some(Ok(met)) => break Ok(met),
-                Some(Err(why)) => why,
+            let error = match timeout_at(deadline, request).await.ok() {
+                Some(Ok(result)) => break Ok(result),
+                Some(Err(error)) => error.to_string(),
                 None => "timed out".to_owned(),
             };
-            if Instant::now() >= end {
+            if Instant::now() >= deadline {
                 break Err(NodeError::Invalid(format!(
-                    "{server} is not responding at {at} ({why}); start it with `--cluster-join` first"
+                    "{server} is not responding at {new_address} ({error}); start it with `--cluster-join` first"
                 )));
             }
-            sleep(end.duration_since(Instant::now()).min(Duration::from_millis(100))).await;
+            sleep(deadline.duration_since(Instant::now()).min(Duration::from_millis(100))).await;
         };
-        book.restrict_address(server, None);
-        let ((told, service), own) = (met?, book.service);
-        if service != own {
+        address_book.restrict_address(server, None);
+        let (peer_gossip, service) = result?;
+        let own_service = address_book.service;
+        if service != own_service {
             return Err(NodeError::Invalid(format!(
-                "{server} runs the `{service}` service, but this cluster runs `{own}`; {DIFFERENT_SERVICE_HINT}"
+                "{server} runs the `{service}` service, but this cluster runs `{own_service}`; {DIFFERENT_SERVICE_HINT}"
             )));
         }
-        book.adopt_address(server, at);
-        merge_gossip(&self.peers.admission, told);
+        address_book.adopt_address(server, new_address);
+        merge_gossip(&self.peers.admission, peer_gossip);
         self.peers.gossip_to_all().await;
         Ok(())
     }
 
-    /// Sets the members to exactly these servers. `from` is the membership on which the request was based.
-    async fn change_members(self: &Rc<Self>, from: &Membership, wanted: Membership) -> Result<(), NodeError> {
-        let voters = wanted.voters().clone();
-        let end = Instant::now() + RESPONSE_TIMEOUT;
-        while let Err(why) = self.check_majority(&voters).await {
+    /// Sets the members to exactly these servers. `base` is the membership on which the request was based.
+    async fn change_members(self: &Rc<Self>, base: &Membership, target: Membership) -> Result<(), NodeError> {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        while let Err(error) = self.check_majority(target.voters()).await {
             // On a busy machine, the deadline may already have passed.
-            if Instant::now() >= end {
-                return Err(why);
+            if Instant::now() >= deadline {
+                return Err(error);
             }
             sleep(Duration::from_millis(50)).await;
         }
-        let (members, last) = (self.raft.members(), self.last_change.borrow().clone());
+        let members = self.raft.members();
+        let last = self.last_change.borrow().clone();
         // The outcome of a change is stale once another leader has made a later change.
-        let holds = |change: &Change| *change.outcome.borrow() != Some(Ok(())) || members == wanted;
+        let is_current = |change: &Change| *change.outcome.borrow() != Some(Ok(())) || members == target;
         let mut change = match last {
-            Some(change) if change.wanted == wanted && holds(&change) => change,
+            Some(change) if change.target == target && is_current(&change) => change,
             Some(change) if change.outcome.borrow().is_none() => return Err(NodeError::UnderWay),
             // Another change was made in the meantime, and this one would revert it.
-            _ if members != *from => return Err(NodeError::UnderWay),
+            _ if members != *base => return Err(NodeError::UnderWay),
             _ => {
-                let (done, outcome) = watch::channel(None);
-                let change = Change { wanted: wanted.clone(), outcome };
+                let (sender, outcome) = watch::channel(None);
+                let change = Change { target: target.clone(), outcome };
                 self.last_change.replace(Some(change.clone()));
-                let service = self.clone();
-                self.router.host.spawn(Box::pin(async move {
-                    let changed = service.raft.change(wanted.clone()).await;
-                    match &changed {
-                        Ok(()) => {
-                            tracing::info!("cluster members are now {}", format_servers(&voters));
-                            if !members.voters().is_subset(&voters)
-                                && service.settings.authority_key.is_some()
-                            {
-                                tracing::warn!(
-                                    "a removed server may still have the CA's key. Unless its disk has been \
-                                     erased, run `kv cluster rotate-ca`"
-                                );
-                            }
-                        }
-                        Err(why) => {
-                            tracing::warn!(
-                                "cannot change the membership to {}: {why}",
-                                format_servers(&voters)
-                            )
-                        }
-                    }
-                    done.send_replace(Some(changed));
-                    // This is how removed servers learn of their removal. Any that are down find out when they come
-                    // back.
-                    service.peers.gossip_to_all().await;
-                    sleep(OUTCOME_TTL).await;
-                    service.last_change.borrow_mut().take_if(|change| change.wanted == wanted);
-                }));
+                self.router.host.spawn(Box::pin(self.clone().run_change(members, target, sender)));
                 change
             }
         };
-        let ended = timeout(CHANGE_TIMEOUT, change.outcome.wait_for(Option::is_some)).await.ok();
-        let outcome = ended.and_then(|ended| ended.ok().and_then(|outcome| *outcome));
+        let result = timeout(CHANGE_TIMEOUT, change.outcome.wait_for(Option::is_some)).await.ok();
+        let outcome = result.and_then(|result| result.ok().and_then(|outcome| *outcome));
         match outcome {
             Some(Ok(())) => Ok(()),
             None | Some(Err(ChangeError::Busy)) => Err(NodeError::UnderWay),
             // The next leader may complete the change.
             Some(Err(ChangeError::NotLeader(_))) => Err(NodeError::Unknown),
-            Some(Err(why)) => Err(NodeError::Invalid(why.to_string())),
+            Some(Err(error)) => Err(NodeError::Invalid(error.to_string())),
         }
+    }
+
+    /// Asks Raft to replace the members `old`, and keeps the outcome for retries.
+    async fn run_change(
+        self: Rc<Self>,
+        old: Membership,
+        target: Membership,
+        outcome: watch::Sender<Option<Result<(), ChangeError>>>,
+    ) {
+        let voters = target.voters();
+        let result = self.raft.change(target.clone()).await;
+        match &result {
+            Ok(()) => {
+                tracing::info!("cluster members are now {}", format_servers(voters));
+                if !old.voters().is_subset(voters) && self.settings.authority_key.is_some() {
+                    tracing::warn!(
+                        "a removed server may still have the CA's key. Unless its disk has been erased, run \
+                         `kv cluster rotate-ca`"
+                    );
+                }
+            }
+            Err(error) => {
+                tracing::warn!("cannot change the membership to {}: {error}", format_servers(voters))
+            }
+        }
+        outcome.send_replace(Some(result));
+        // This is how removed servers learn of their removal. Any that are down find out when they come back.
+        self.peers.gossip_to_all().await;
+        sleep(OUTCOME_TTL).await;
+        self.last_change.borrow_mut().take_if(|change| change.target == target);
     }
 
     /// Measures how many server failures the cluster can tolerate, while this server is the leader.
@@ -300,8 +314,8 @@ impl Members {
         loop {
             let members = self.raft.members();
             let tolerance = if self.raft.state().role == Role::Leader {
-                let (working, _) = self.check_health(members.voters().iter().copied().collect()).await;
-                working.tolerance(members.voters().len()).unwrap_or(0)
+                let (health, _) = self.check_health(members.voters().iter().copied().collect()).await;
+                health.tolerance(members.voters().len()).unwrap_or(0)
             } else {
                 0
             };
@@ -313,16 +327,16 @@ impl Members {
     /// Checks that the new voters would have a working majority, and that the current ones can make the change.
     async fn check_majority(&self, voters: &BTreeSet<Server>) -> Result<(), NodeError> {
         let members = self.raft.members();
-        let asked = members.all().union(voters).copied().collect::<Vec<_>>();
-        let (ClusterHealth { up: work, .. }, lacks) = self.check_health(asked).await;
-        for (voters, would) in [(members.voters(), "are"), (voters, "would be")] {
-            if !Membership::of(voters.iter().copied()).is_quorum(&work) {
-                let why = voters.iter().filter_map(|voter| lacks.get(voter).cloned());
+        let servers = members.all().union(voters).copied().collect::<Vec<_>>();
+        let (ClusterHealth { up: working, .. }, problems) = self.check_health(servers).await;
+        for (voters, verb) in [(members.voters(), "are"), (voters, "would be")] {
+            if !Membership::of(voters.iter().copied()).is_quorum(&working) {
+                let reasons = voters.iter().filter_map(|voter| problems.get(voter).cloned());
                 return Err(NodeError::Invalid(format!(
-                    "the members {would} {}, but {}, so there would be no working majority. Bring the \
+                    "the members {verb} {}, but {}, so there would be no working majority. Bring the \
                      missing servers back first, or replace them",
                     format_servers(voters),
-                    why.collect::<Vec<_>>().join(", and ")
+                    reasons.collect::<Vec<_>>().join(", and ")
                 )));
             }
         }
@@ -335,7 +349,8 @@ impl Members {
         &self,
         servers: Vec<Server>,
     ) -> (ClusterHealth, BTreeMap<Server, String>) {
-        let (mut health, mut problems) = (ClusterHealth::default(), BTreeMap::new());
+        let mut health = ClusterHealth::default();
+        let mut problems = BTreeMap::new();
         for (server, (refused, problem)) in
             join_all(servers.into_iter().map(async |server| (server, self.query(server).await))).await
         {
@@ -352,16 +367,10 @@ impl Members {
     /// majority, the reason.
     async fn query(&self, server: Server) -> (Vec<Server>, Option<String>) {
         if server == self.settings.me {
-            let refused = self
-                .raft
-                .members()
-                .all()
-                .into_iter()
-                .filter(|member| self.peers.refusals.borrow().contains_key(member));
-            return (
-                refused.collect(),
-                self.health_problem(server, self.router.engine.wal.space().free_bytes),
-            );
+            let members = self.raft.members().all().into_iter();
+            let refused = members.filter(|member| self.peers.refusals.borrow().contains_key(member));
+            let free_bytes = self.router.engine.wal.space().free_bytes;
+            return (refused.collect(), self.health_problem(server, free_bytes));
         }
         let Some(status) = self.peers.status(server).await else {
             return (Vec::new(), Some(format!("{server} is not responding")));
@@ -377,32 +386,34 @@ impl Members {
         }
         let raft = &self.raft;
         // Raft itself waits until new servers are up to date.
-        let old = server != self.settings.me && raft.members().is_voter(server);
-        let matched = raft.heard().get(&server).map_or(0, |heard| heard.matched);
+        let is_voter = server != self.settings.me && raft.members().is_voter(server);
+        let matched = raft.heard().get(&server).map_or(0, |progress| progress.matched);
         let lag = raft.state().last_index.saturating_sub(matched);
-        (old && lag > MAX_LAG).then(|| format!("{server} is {lag} entries behind"))
+        (is_voter && lag > MAX_LAG).then(|| format!("{server} is {lag} entries behind"))
     }
 
     /// Whether a server was heard from recently.
     fn is_responsive(&self, server: Server) -> bool {
-        let lately = 4 * self.settings.election_timeout;
+        let max_silence = 4 * self.settings.election_timeout;
         server == self.settings.me
-            || self.router.last_contact_ms(server).is_some_and(|ms| u128::from(ms) < lately.as_millis())
+            || self.router.last_contact_ms(server).is_some_and(|ms| u128::from(ms) < max_silence.as_millis())
     }
 
     /// Removes absent servers that have a replacement. The cluster never shrinks below `size`.
     pub(crate) async fn replace_absent_members(self: Rc<Self>, size: usize) {
-        let mut absent: (Term, BTreeMap<Server, u32>) = Default::default();
+        let mut term: Term = 0;
+        let mut failures: BTreeMap<Server, u32> = BTreeMap::new();
         loop {
             sleep(CHECK_INTERVAL).await;
             let raft = &self.raft;
-            let (state, members) = (raft.state(), raft.members());
+            let state = raft.state();
+            let members = raft.members();
             // A new leader restarts the count, because it was not receiving replies from the other servers before.
-            if state.role != Role::Leader || state.term != absent.0 {
-                absent = (state.term, BTreeMap::new());
+            if state.role != Role::Leader || state.term != term {
+                term = state.term;
+                failures.clear();
                 continue;
             }
-            let failures = &mut absent.1;
             for voter in members.voters() {
                 if self.is_responsive(*voter) {
                     failures.remove(voter);
@@ -410,9 +421,9 @@ impl Members {
                     *failures.entry(*voter).or_default() += 1;
                 }
             }
-            let longest =
+            let most_absent =
                 failures.iter().max_by_key(|(_, count)| **count).map(|(server, count)| (*server, *count));
-            if let Some((server, MAX_FAILED_CHECKS..)) = longest
+            if let Some((server, MAX_FAILED_CHECKS..)) = most_absent
                 && members.voters().len() > size
                 && !members.is_joint()
             {

@@ -19,8 +19,7 @@ use crate::peers::address_book::{NextStart, Stage};
 use crate::peers::admission::Admission;
 use crate::peers::connections::{Peers, RESPONSE_TIMEOUT};
 use crate::replication::{Entry, StoreMachine, migration_entry};
-use crate::settings::Service;
-use crate::settings::Settings;
+use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::write_cluster;
 use crate::storage::directory::DataDir;
 use crate::storage::disk_machine::FIRST_REVISION;
@@ -52,11 +51,14 @@ pub(crate) fn has_migrated(log: &Log, committed: Index) -> bool {
     (1..=committed).contains(&migration_entry_index(log))
 }
 
-/// Records that this server runs the store from now on. `remembered` is `None` if the data directory has no cluster
+/// Records that this server runs the store from now on. `stored_cluster` is `None` if the data directory has no cluster
 /// information yet.
-pub(crate) fn record_migration(dir: &DataDir, remembered: Option<(Vec<Server>, Service)>) -> io::Result<()> {
+pub(crate) fn record_migration(
+    dir: &DataDir,
+    stored_cluster: Option<(Vec<Server>, Service)>,
+) -> io::Result<()> {
     tracing::info!("migrating to the store; earlier versions will not be able to use this data directory");
-    remembered
+    stored_cluster
         .map_or(Ok(()), |(initial_members, _)| write_cluster(dir, &initial_members, Service::Store, None))
 }
 
@@ -66,7 +68,8 @@ pub(crate) fn migration_obstacle(settings: &Settings) -> Option<String> {
         return Some("it is configured with `--service lab`; remove that setting".to_owned());
     }
     let op = Op { client_id: 1, op_id: 1 };
-    let (key, value) = ("key".to_owned(), "value".to_owned());
+    let key = "key".to_owned();
+    let value = "value".to_owned();
     let mut machine = Machine::default();
     machine.execute(op, &KvCall::Put { key: key.clone(), value: value.clone() });
     let has_released_form =
@@ -96,16 +99,17 @@ pub(crate) struct Migration {
 impl Migration {
     /// Starts the migration to the store. Returns whether it has already completed.
     pub(crate) async fn finalize(&self) -> Result<bool, NodeError> {
-        let (settings, book) = (&self.settings, &self.peers.admission.book);
-        if book.service == Service::Store {
+        let settings = &self.settings;
+        let address_book = &self.peers.admission.address_book;
+        if address_book.service == Service::Store {
             return Ok(true);
         }
         if let Some(leader) = self.peers.remote_leader()? {
-            if let Some(why) = self.peer_migration_obstacle(leader).await {
-                return Err(NodeError::Invalid(why));
+            if let Some(reason) = self.peer_migration_obstacle(leader).await {
+                return Err(NodeError::Invalid(reason));
             }
-            let asked = self.peers.get(leader)?.node.finalize_upgrade(context()).await;
-            return asked.unwrap_or(Err(NodeError::NoLeader));
+            let response = self.peers.get(leader)?.node.finalize_upgrade(context()).await;
+            return response.unwrap_or(Err(NodeError::NoLeader));
         }
         let members = self.peers.raft.members();
         if members.is_joint() || !members.learners().is_empty() {
@@ -116,38 +120,38 @@ impl Migration {
         }
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
         let problems = join_all(others.map(|member| self.peer_migration_obstacle(member))).await;
-        let own = migration_obstacle(settings).map(|why| format!("{}: {why}", settings.me));
-        let problems: Vec<String> = problems.into_iter().flatten().chain(own).collect();
+        let own_problem = migration_obstacle(settings).map(|reason| format!("{}: {reason}", settings.me));
+        let problems: Vec<String> = problems.into_iter().flatten().chain(own_problem).collect();
         if !problems.is_empty() {
             return Err(NodeError::Invalid(problems.join("; ")));
         }
         // A cluster created from another cluster's data must not reuse revisions that the original may have used.
-        let revision = if book.cluster == settings.cluster {
+        let revision = if address_book.cluster == settings.cluster {
             FIRST_REVISION
         } else {
-            let since_1970 = labrpc::system::unix_time();
-            Revision::try_from(since_1970.as_micros()).unwrap_or(FIRST_REVISION)
+            let since_epoch = labrpc::system::unix_time();
+            Revision::try_from(since_epoch.as_micros()).unwrap_or(FIRST_REVISION)
         };
-        let proposed = self.peers.raft.propose(migration_entry(revision)).await;
-        proposed.map(|_| false).map_err(|_| NodeError::NoLeader)
+        let result = self.peers.raft.propose(migration_entry(revision)).await;
+        result.map(|_| false).map_err(|_| NodeError::NoLeader)
     }
 
     /// Returns the reason, if any, why a peer cannot migrate to the store.
     async fn peer_migration_obstacle(&self, server: Server) -> Option<String> {
         let Ok(peer) = self.peers.get(server) else { return Some(format!("{server} is unknown")) };
-        let ask = || timeout(RESPONSE_TIMEOUT, peer.control.cannot_migrate(context()));
-        let mut answer = ask().await.ok();
-        if let Some(Err(_)) = answer {
+        let query = || timeout(RESPONSE_TIMEOUT, peer.control.cannot_migrate(context()));
+        let mut response = query().await.ok();
+        if let Some(Err(_)) = response {
             // The peer may have just started: during its backoff, a connection repeats the error of an earlier attempt.
             sleep(RECONNECT_DELAY).await;
-            answer = ask().await.ok();
+            response = query().await.ok();
         }
-        match answer {
+        match response {
             Some(Ok(None)) => None,
-            Some(Ok(Some(why))) => Some(format!("{server}: {why}")),
-            Some(Err(why)) => Some(format!(
+            Some(Ok(Some(error))) => Some(format!("{server}: {error}")),
+            Some(Err(error)) => Some(format!(
                 "{server} is down or runs an earlier version; start it with this version ({})",
-                describe_rpc_error(&why)
+                describe_rpc_error(&error)
             )),
             None => Some(format!("{server} did not respond in time")),
         }
@@ -155,18 +159,18 @@ impl Migration {
 
     /// Restarts a server that runs the lab service when the cluster migrates to the store.
     pub(crate) async fn watch(self: Rc<Self>) {
-        let book = &self.peers.admission.book;
+        let address_book = &self.peers.admission.address_book;
         // Cannot fail, because this service holds the address book.
-        let _ = book.watch().wait_for(|stage| *stage != Stage::New).await;
+        let _ = address_book.watch().wait_for(|stage| *stage != Stage::New).await;
         loop {
             let moved = self.peers.raft.moved();
             let state = self.peers.raft.state();
             if (1..=state.commit_index).contains(&self.index.get()) {
                 sleep(GRACE_PERIOD).await;
-                return book.restart.notify_one();
+                return address_book.restart.notify_one();
             }
             if state.leader_id.is_none() && self.others_run_the_store().await {
-                return book.restart_as(NextStart::Service(Service::Store));
+                return address_book.restart_as(NextStart::Service(Service::Store));
             }
             let _ = timeout(CHECK_INTERVAL, moved).await;
         }
@@ -175,17 +179,17 @@ impl Migration {
     /// Whether another member runs the store. Only members whose disk this server already knows are considered, because
     /// another cluster may have the same name.
     async fn others_run_the_store(&self) -> bool {
-        let Admission { book, disks, .. } = &*self.peers.admission;
-        let asked = self.peers.members().map(async |(member, peer)| {
+        let Admission { address_book, disks, .. } = &*self.peers.admission;
+        let requests = self.peers.members().map(async |(member, peer)| {
             let control = &peer.control;
-            let asked = async {
+            let request = async {
                 let runs_store = control.service(context()).await.ok()? == Service::Store;
                 if runs_store { control.view(context()).await.ok() } else { None }
             };
-            let view = timeout(RESPONSE_TIMEOUT, asked).await.ok()??;
+            let view = timeout(RESPONSE_TIMEOUT, request).await.ok()??;
             let disk = view.disks.get(&member)?.disk;
-            Some(view.created && view.cluster == book.cluster && disks.knows_disk(member, disk))
+            Some(view.created && view.cluster == address_book.cluster && disks.knows_disk(member, disk))
         });
-        join_all(asked).await.contains(&Some(true))
+        join_all(requests).await.contains(&Some(true))
     }
 }

@@ -24,15 +24,16 @@ struct Permit {
 }
 
 impl Permits {
-    /// Records that `server` may be stopped for the duration `within`; zero revokes the permit. Returns the other
+    /// Records that `server` may be stopped for `duration`; zero revokes the permit. Returns the other
     /// servers that hold a permit.
-    pub(crate) fn record(&self, server: Server, within: Duration, disks: &Disks) -> BTreeSet<Server> {
-        let (mut permits, now) = (self.0.borrow_mut(), Instant::now());
+    pub(crate) fn record(&self, server: Server, duration: Duration, disks: &Disks) -> BTreeSet<Server> {
+        let mut permits = self.0.borrow_mut();
+        let now = Instant::now();
         permits.retain(|server, permit| permit.until > now && permit.start == disks.start_number(*server));
         permits.remove(&server);
         let others = permits.keys().copied().collect();
-        if !within.is_zero() {
-            permits.insert(server, Permit { until: now + within, start: disks.start_number(server) });
+        if !duration.is_zero() {
+            permits.insert(server, Permit { until: now + duration, start: disks.start_number(server) });
         }
         others
     }

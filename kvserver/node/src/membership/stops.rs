@@ -18,8 +18,8 @@ impl Members {
     /// permit. Otherwise returns the reason for the refusal.
     pub(crate) async fn permit_stop(&self, server: Server) -> Result<Option<String>, NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let asked = self.peers.get(leader)?.node.may_stop(context(), server).await;
-            return asked.unwrap_or(Err(NodeError::NoLeader));
+            let response = self.peers.get(leader)?.node.may_stop(context(), server).await;
+            return response.unwrap_or(Err(NodeError::NoLeader));
         }
         let members = self.raft.members();
         if !members.all().contains(&server) {
@@ -30,51 +30,50 @@ impl Members {
                 "a membership change is in progress; try again when it has completed".to_owned(),
             ));
         }
-        let (all, needed) = (members.voters().len(), members.voters().len() / 2 + 1);
+        let voter_count = members.voters().len();
+        let quorum = members.voters().len() / 2 + 1;
         let others = members.voters().iter().copied().filter(|voter| *voter != server);
-        let (working, lacks) = self.check_health(others.collect()).await;
-        let mut why: Vec<String> = lacks.into_values().collect();
-        if working.can_write_without(&BTreeSet::new(), all) {
-            let stopping = self.record_stop_permit(&working.up, server, PERMIT_TTL).await;
-            if working.can_write_without(&stopping, all) {
+        let (health, problems) = self.check_health(others.collect()).await;
+        let mut reasons: Vec<String> = problems.into_values().collect();
+        if health.can_write_without(&BTreeSet::new(), voter_count) {
+            let stopping = self.record_stop_permit(&health.up, server, PERMIT_TTL).await;
+            if health.can_write_without(&stopping, voter_count) {
                 return Ok(None);
             }
-            self.record_stop_permit(&working.up, server, Duration::ZERO).await;
-            let told = working.up.intersection(&stopping);
-            why.extend(told.map(|other| format!("{other} was just given permission to stop")));
+            self.record_stop_permit(&health.up, server, Duration::ZERO).await;
+            let permit_holders = health.up.intersection(&stopping);
+            reasons.extend(permit_holders.map(|other| format!("{other} was just given permission to stop")));
         }
         // Ignore refused connections that involve a server that is down anyway.
-        let conflicts = working
-            .conflicts
-            .iter()
-            .filter(|(one, other)| [one, other].iter().all(|it| working.up.contains(it)));
-        why.extend(
-            conflicts.map(|(one, other)| format!("{one} and {other} are refusing each other's connections")),
-        );
-        Ok(Some(if why.is_empty() {
-            format!("writes require {needed} of {all} servers, and no other server is available")
+        for (first, second) in &health.conflicts {
+            if health.up.contains(first) && health.up.contains(second) {
+                reasons.push(format!("{first} and {second} are refusing each other's connections"));
+            }
+        }
+        Ok(Some(if reasons.is_empty() {
+            format!("writes require {quorum} of {voter_count} servers, and no other server is available")
         } else {
-            format!("{}, so there would be no majority without {server}", why.join(", and "))
+            format!("{}, so there would be no majority without {server}", reasons.join(", and "))
         }))
     }
 
-    /// Records on a majority that `server` may be stopped for the duration `within`. Returns the other servers that
+    /// Records on a majority that `server` may be stopped for `duration`. Returns the other servers that
     /// hold a stop permit.
     async fn record_stop_permit(
         &self,
         majority: &BTreeSet<Server>,
         server: Server,
-        within: Duration,
+        duration: Duration,
     ) -> BTreeSet<Server> {
-        let within_ms = within.as_millis() as u64;
-        let asked = majority.iter().filter(|other| **other != self.settings.me).map(|other| async {
-            let asked = self.peers.get(*other).ok()?.control.stops(context(), server, within_ms);
+        let within_ms = duration.as_millis() as u64;
+        let requests = majority.iter().filter(|other| **other != self.settings.me).map(|other| async {
+            let request = self.peers.get(*other).ok()?.control.stops(context(), server, within_ms);
             // Earlier versions do not support the call and store nothing.
-            timeout(RESPONSE_TIMEOUT, asked).await.ok()?.ok()
+            timeout(RESPONSE_TIMEOUT, request).await.ok()?.ok()
         });
-        let noted = join_all(asked).await.into_iter().flatten().flatten();
-        noted
-            .chain(self.permits.record(server, within, &self.peers.admission.disks))
+        let holders = join_all(requests).await.into_iter().flatten().flatten();
+        holders
+            .chain(self.permits.record(server, duration, &self.peers.admission.disks))
             .filter(|other| *other != server)
             .collect()
     }

@@ -50,7 +50,7 @@ pub(crate) struct Acceptor {
     pub(crate) admission: Rc<Admission>,
     /// The last reason for refusing each server. Refused servers retry several times per second, so each reason is
     /// logged only once.
-    pub(crate) refused: RefCell<BTreeMap<Server, String>>,
+    pub(crate) last_refusals: RefCell<BTreeMap<Server, String>>,
     /// Whether the server is shutting down, and accepts only other servers.
     pub(crate) is_stopping: Cell<bool>,
     /// Called when another server's Raft connection ends.
@@ -83,7 +83,7 @@ struct Admitted {
     certificate: Option<PeerCertificate>,
     standing: Standing,
     /// The handler, unless the caller is a server.
-    for_client: Option<ConnectionHandler>,
+    client_handler: Option<ConnectionHandler>,
 }
 
 fn is_raft(hello: &Hello) -> bool {
@@ -93,27 +93,31 @@ fn is_raft(hello: &Hello) -> bool {
 impl Acceptor {
     /// Returns the reason for refusing this caller, if there is one.
     fn refusal_reason(&self, hello: &Hello) -> Option<String> {
-        let (cluster, me, book) = (&self.cluster, &self.me, &self.admission.book);
+        let cluster = &self.cluster;
+        let me = &self.me;
+        let address_book = &self.admission.address_book;
         // On its first request, a caller knows only the cluster name from its settings.
-        let asks = hello.purpose == Purpose::Control
+        let is_first_contact = hello.purpose == Purpose::Control
             || (hello.purpose == Purpose::Node && hello.from.server().is_none());
-        let means = |meant: &String| *meant == book.cluster || (asks && meant == cluster);
-        if let Some(meant) = hello.cluster.as_ref().filter(|meant| !means(meant)) {
-            let name = &book.cluster;
-            if name.starts_with(cluster.as_str()) && meant.starts_with(cluster.as_str()) {
+        let is_this_cluster = |expected: &String| {
+            *expected == address_book.cluster || (is_first_contact && expected == cluster)
+        };
+        if let Some(expected) = hello.cluster.as_ref().filter(|expected| !is_this_cluster(expected)) {
+            let name = &address_book.cluster;
+            if name.starts_with(cluster.as_str()) && expected.starts_with(cluster.as_str()) {
                 return Some(format!(
-                    "cluster `{name}` was created from a single member of `{meant}` and is now a separate cluster. \
-                     To join `{name}`, a member of `{meant}` needs an empty data directory and `--cluster-join`"
+                    "cluster `{name}` was created from a single member of `{expected}` and is now a separate cluster. \
+                     To join `{name}`, a member of `{expected}` needs an empty data directory and `--cluster-join`"
                 ));
             }
             return Some(format!(
-                "this is server {me} of cluster `{cluster}`, but the caller expected cluster `{meant}`; check the \
+                "this is server {me} of cluster `{cluster}`, but the caller expected cluster `{expected}`; check the \
                  address and the cluster name"
             ));
         }
-        if let Some(meant) = hello.to.filter(|meant| meant != me) {
+        if let Some(expected) = hello.to.filter(|expected| expected != me) {
             return Some(format!(
-                "this is server {me}, but the caller expected {meant}; check the members' addresses, which \
+                "this is server {me}, but the caller expected {expected}; check the members' addresses, which \
                  must be the same on every server"
             ));
         }
@@ -126,27 +130,27 @@ impl Acceptor {
                 "{server} runs a different service than {me}, possibly because it is on an earlier version; \
                  {DIFFERENT_SERVICE_HINT}"
             )),
-            Node::Server(_) if book.stage() == Stage::New => {
+            Node::Server(_) if address_book.stage() == Stage::New => {
                 Some(format!("{me} has an empty data directory and does not belong to a cluster yet"))
             }
-            Node::Server(server) if !book.knows(server) => Some(format!(
+            Node::Server(server) if !address_book.knows(server) => Some(format!(
                 "{server} is not a member of this cluster. Start all initial members with the same member list, and \
                  additional servers with `--cluster-join`"
             )),
             Node::Server(_)
-                if is_raft(hello) && matches!(book.stage(), Stage::Checking | Stage::Returning) =>
+                if is_raft(hello) && matches!(address_book.stage(), Stage::Checking | Stage::Returning) =>
             {
                 Some(format!(
                     "{me} has just started and is checking with the other servers that its data is \
                     up to date"
                 ))
             }
-            Node::Server(_) if is_raft(hello) && book.stage() == Stage::Excluded => {
-                Some(format!("{me} is excluded from the cluster: {}", book.excluded.borrow()))
+            Node::Server(_) if is_raft(hello) && address_book.stage() == Stage::Excluded => {
+                Some(format!("{me} is excluded from the cluster: {}", address_book.exclusion_reason.borrow()))
             }
             Node::Server(_) => None,
             _ if hello.purpose == Purpose::Kv
-                && (*book.removed.borrow() || book.stage() == Stage::Excluded) =>
+                && (*address_book.removed.borrow() || address_book.stage() == Stage::Excluded) =>
             {
                 Some(format!("{me} is no longer a member of its cluster; use another server"))
             }
@@ -161,10 +165,10 @@ impl Acceptor {
     /// this server has just started.
     fn decision_may_change(&self, hello: &Hello) -> bool {
         let caller = hello.from.server().filter(|_| hello.purpose != Purpose::Control);
-        caller.is_some_and(|server| match self.admission.book.stage() {
+        caller.is_some_and(|server| match self.admission.address_book.stage() {
             Stage::New => true,
             Stage::Checking | Stage::Returning if is_raft(hello) => true,
-            _ => !self.admission.book.knows(server) || !self.admission.is_peer(server),
+            _ => !self.admission.address_book.knows(server) || !self.admission.is_peer(server),
         })
     }
 
@@ -183,136 +187,101 @@ impl Acceptor {
     pub(crate) async fn serve(&self, socket: Box<dyn Stream>, address: SocketAddr) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address)).await;
         let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some(Admitted { mut stream, hello, certificate, standing, for_client }) = admitted else {
+        let Some(Admitted { mut stream, hello, certificate, standing, client_handler }) = admitted else {
             return Ok(());
         };
         if standing == Standing::Applicant {
             // The server connects again once it is a member.
-            let served =
+            let result =
                 tokio::time::timeout(HANDSHAKE_TIMEOUT, (self.services.applicant)(stream, hello.from));
-            return served.await.unwrap_or(Ok(()));
+            return result.await.unwrap_or(Ok(()));
         }
         if let Some(server) = hello.from.server() {
-            stream = Box::new(Counted(stream, self.metrics.etcd.peer(server)));
+            stream = Box::new(Counted { stream, traffic: self.metrics.etcd.peer(server) });
             if self.admission.tls.is_some() {
                 let admission = self.admission.clone();
                 stream = Revocable::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
             }
         }
-        let distrusted = async {
+        let trust_lost = async {
             Trust::new(self.admission.tls.as_ref()?, certificate).ended_with(tokio::time::sleep).await;
             Some(())
         };
         let handler = match hello.purpose {
             Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
-            Purpose::Kv => for_client.as_ref().unwrap_or(&self.services.kv),
-            Purpose::Node => for_client.as_ref().unwrap_or(&self.services.node),
+            Purpose::Kv => client_handler.as_ref().unwrap_or(&self.services.kv),
+            Purpose::Node => client_handler.as_ref().unwrap_or(&self.services.node),
             Purpose::Enroll => return Ok(()),
             Purpose::Peer => &self.services.peer,
             Purpose::Control => &self.services.control,
             Purpose::Replica | Purpose::Store => {
-                let own = if hello.purpose == Purpose::Store {
-                    &self.services.store
-                } else {
-                    &self.services.replica
-                };
-                let Some(handler) = own else { return Ok(()) };
+                let Services { store, replica, .. } = &self.services;
+                let handler = if hello.purpose == Purpose::Store { store } else { replica };
+                let Some(handler) = handler else { return Ok(()) };
                 handler
             }
         };
-        let mut removed = self.admission.book.removed.subscribe();
-        let ended = tokio::select! {
+        let mut removed = self.admission.address_book.removed.subscribe();
+        let result = tokio::select! {
             ended = handler(stream, hello.from) => ended,
             // The server was removed from the cluster. Closing the connection makes its clients switch to another
             // server, instead of waiting for a leader.
             Ok(_) = removed.wait_for(|removed| *removed && hello.purpose == Purpose::Kv) => Ok(()),
             // Another server is still running, and connects again with its new certificate.
-            Some(()) = distrusted => return Ok(()),
+            Some(()) = trust_lost => return Ok(()),
         };
         if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) = (hello.purpose, hello.from) {
             (self.on_disconnect)(server);
         }
-        ended
+        result
     }
 
     /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after sending it the
     /// reason.
     async fn admit(&self, socket: Box<dyn Stream>, address: SocketAddr) -> io::Result<Option<Admitted>> {
         let address = Some(address);
-        let (mut stream, certificate): (Box<dyn Stream>, _) = match &self.admission.tls {
-            Some(tls) => {
-                let (stream, certificate) = tls
-                    .accept_with(socket, AcceptOptions { http2: false, optional_certificate: true })
-                    .await
-                    .inspect_err(|error| log_refused_certificate(address, error))?;
-                (Box::new(stream), certificate)
-            }
-            None => (socket, None),
-        };
+        let (mut stream, certificate) = self.accept_tls(socket, address).await?;
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
         if self.is_stopping.get() && hello.from.server().is_none() {
             return handshake::refuse(&mut *stream, &NodeError::Stopping.to_string()).await.map(|()| None);
         }
-        let sent: Option<ClientExtension> = decode(&extension).ok().filter(|_| hello.from.server().is_none());
+        let client_extension: Option<ClientExtension> =
+            decode(&extension).ok().filter(|_| hello.from.server().is_none());
         let channel = if self.admission.tls.is_some() {
             PeerCertificate::channel(certificate.as_ref())
         } else {
             Channel::Plain
         };
-        let is_legacy = sent.is_none();
-        let wants_id =
-            hello.purpose == Purpose::Node && sent.as_ref().is_some_and(|sent| sent.wants_client_id);
-        let client = Client { address, channel, credentials: sent.and_then(|sent| sent.credentials) };
+        let is_legacy = client_extension.is_none();
+        let wants_client_id = hello.purpose == Purpose::Node
+            && client_extension.as_ref().is_some_and(|client_extension| client_extension.wants_client_id);
+        let client = Client {
+            address,
+            channel,
+            credentials: client_extension.and_then(|client_extension| client_extension.credentials),
+        };
         if hello.purpose == Purpose::Enroll {
-            return handshake::reply(&mut *stream, self.enroll(client, &extension).await)
-                .await
-                .map(|()| None);
+            let reply = self.enroll(client, &extension).await;
+            return handshake::reply(&mut *stream, reply).await.map(|()| None);
         }
-        if let Err(why) = self.require_proof(&client, &hello).await {
-            return handshake::refuse(&mut *stream, &why).await.map(|()| None);
+        if let Err(Refusal { reason, .. }) = self.require_proof(&client, &hello).await {
+            return handshake::refuse(&mut *stream, &reason).await.map(|()| None);
         }
-        let end = Instant::now() + GOSSIP_TIMEOUT;
-        while self.decision_may_change(&hello) && Instant::now() < end {
-            self.admission.book.recheck.notify_one();
-            tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
-        }
-        let mut standing = Standing::Member;
-        let refusal = match (&certificate, hello.from) {
-            (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
-                Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
-            }
-            (Some(certificate), Node::Server(server)) => match self.refusal_reason(&hello) {
-                None => {
-                    standing = self.admission.standing(server, certificate).await;
-                    (!self.may_connect(server, &hello, standing)).then(|| outsider_message(server))
-                }
-                refusal => refusal,
-            },
-            _ => self.refusal_reason(&hello),
+        let standing = match self.check_caller(&hello, certificate.as_ref(), &extension).await {
+            Ok(standing) => standing,
+            Err(refusal) => return self.refuse(&mut stream, hello.from, refusal).await.map(|()| None),
         };
-        let checked = match refusal {
-            Some(why)
-                if is_raft(&hello)
-                    && matches!(self.admission.book.stage(), Stage::Checking | Stage::Returning) =>
-            {
-                Err(Refusal { why, consequence: RefusalAction::AskAgain })
-            }
-            Some(why) => Err(Refusal::from(why)),
-            None => self.check_disk(&hello, &extension).await,
-        };
-        if let Err(Refusal { why, consequence }) = checked {
-            let reply = Reply { answer: Err(why.clone()), extension: encode(&consequence) };
-            handshake::reply(&mut *stream, reply).await?;
-            let known = |server| self.refused.borrow_mut().insert(server, why.clone()).as_ref() == Some(&why);
-            if consequence != RefusalAction::AskAgain && !hello.from.server().is_some_and(known) {
-                tracing::warn!(from = %hello.from, "refused a connection: {why}");
-            }
-            return Ok(None);
-        }
-        if wants_id && let Some((reservation, handler)) = self.services.clients.reserve(client.clone()) {
+        if wants_client_id && let Some((reservation, handler)) = self.services.clients.reserve(client.clone())
+        {
             let reply = Reply { answer: Ok(self.welcome()), extension: reservation.to_extension() };
             handshake::reply(&mut *stream, reply).await?;
-            return Ok(Some(Admitted { stream, hello, certificate, standing, for_client: Some(handler) }));
+            return Ok(Some(Admitted {
+                stream,
+                hello,
+                certificate,
+                standing,
+                client_handler: Some(handler),
+            }));
         }
         if let (Some(certificate), Node::Server(server)) = (&certificate, hello.from)
             && hello.purpose != Purpose::Control
@@ -321,14 +290,78 @@ impl Acceptor {
         }
         if is_raft(&hello) {
             // A new server that has restarted needs its snapshot before the next gossip arrives.
-            self.admission.book.contacted.set(true);
+            self.admission.address_book.contacted.set(true);
         }
-        let (answer, extension) = (Ok(self.welcome()), self.admission.encoded_history());
+        let answer = Ok(self.welcome());
+        let extension = self.admission.encoded_history();
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;
-        hello.from.server().and_then(|server| self.refused.borrow_mut().remove(&server));
-        let for_client = hello.from.server().is_none();
-        let for_client = for_client.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
-        Ok(Some(Admitted { stream, hello, certificate, standing, for_client }))
+        hello.from.server().and_then(|server| self.last_refusals.borrow_mut().remove(&server));
+        let client_handler = hello.from.server().is_none();
+        let client_handler =
+            client_handler.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
+        Ok(Some(Admitted { stream, hello, certificate, standing, client_handler }))
+    }
+
+    /// Performs the TLS handshake if the cluster uses TLS. Also returns the caller's certificate.
+    async fn accept_tls(
+        &self,
+        socket: Box<dyn Stream>,
+        address: Option<SocketAddr>,
+    ) -> io::Result<(Box<dyn Stream>, Option<PeerCertificate>)> {
+        let Some(tls) = &self.admission.tls else { return Ok((socket, None)) };
+        let result =
+            tls.accept_with(socket, AcceptOptions { http2: false, optional_certificate: true }).await;
+        let (stream, certificate) = result.inspect_err(|error| log_refused_certificate(address, error))?;
+        Ok((Box::new(stream), certificate))
+    }
+
+    /// Checks the caller's cluster, ID, certificate and disk. Returns what it may do.
+    async fn check_caller(
+        &self,
+        hello: &Hello,
+        certificate: Option<&PeerCertificate>,
+        extension: &[u8],
+    ) -> Result<Standing, Refusal> {
+        let deadline = Instant::now() + GOSSIP_TIMEOUT;
+        while self.decision_may_change(hello) && Instant::now() < deadline {
+            self.admission.address_book.recheck.notify_one();
+            tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
+        }
+        let mut standing = Standing::Member;
+        let reason = match (certificate, hello.from) {
+            (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
+                Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
+            }
+            (Some(certificate), Node::Server(server)) => match self.refusal_reason(hello) {
+                None => {
+                    standing = self.admission.standing(server, certificate).await;
+                    (!self.may_connect(server, hello, standing)).then(|| outsider_message(server))
+                }
+                reason => reason,
+            },
+            _ => self.refusal_reason(hello),
+        };
+        let is_starting = matches!(self.admission.address_book.stage(), Stage::Checking | Stage::Returning);
+        match reason {
+            Some(reason) if is_raft(hello) && is_starting => {
+                Err(Refusal { reason, consequence: RefusalAction::AskAgain })
+            }
+            Some(reason) => Err(Refusal::from(reason)),
+            None => self.check_disk(hello, extension).await.map(|()| standing),
+        }
+    }
+
+    /// Tells a caller why it is refused, and logs the reason unless it is temporary or repeated.
+    async fn refuse(&self, stream: &mut Box<dyn Stream>, from: Node, refusal: Refusal) -> io::Result<()> {
+        let Refusal { reason, consequence } = refusal;
+        let reply = Reply { answer: Err(reason.clone()), extension: encode(&consequence) };
+        handshake::reply(&mut **stream, reply).await?;
+        let is_repeated =
+            |server| self.last_refusals.borrow_mut().insert(server, reason.clone()).as_ref() == Some(&reason);
+        if consequence != RefusalAction::AskAgain && !from.server().is_some_and(is_repeated) {
+            tracing::warn!(%from, "refused a connection: {reason}");
+        }
+        Ok(())
     }
 
     fn may_connect(&self, server: Server, hello: &Hello, standing: Standing) -> bool {
@@ -343,24 +376,32 @@ impl Acceptor {
     }
 
     fn welcome(&self) -> Welcome {
-        Welcome { cluster: self.cluster.clone(), server: self.me, card: self.admission.disks.own.clone() }
+        Welcome {
+            cluster: self.cluster.clone(),
+            server: self.me,
+            card: self.admission.disks.identity.clone(),
+        }
     }
 
     /// Checks that a caller has a certificate or valid credentials, if the cluster uses TLS.
-    async fn require_proof(&self, client: &Client, hello: &Hello) -> Result<(), String> {
+    async fn require_proof(&self, client: &Client, hello: &Hello) -> Result<(), Refusal> {
         match (&client.channel, &client.credentials) {
             (Channel::NoCertificate, None) => {
-                Err("this server requires a client certificate, or a login".to_owned())
+                Err("this server requires a client certificate, or a login".to_owned().into())
             }
             // Other servers are judged later.
             (Channel::ServerCertificate(certificate), None) if hello.from.server().is_none() => {
                 let is_known =
                     self.admission.is_member(certificate).await || self.admission.is_applicant(certificate);
-                if is_known { Ok(()) } else { Err(outsider_message(certificate.server_names())) }
+                if is_known { Ok(()) } else { Err(outsider_message(certificate.server_names()).into()) }
             }
             (Channel::NoCertificate | Channel::ServerCertificate(_), Some(_)) => {
                 let session = self.services.clients.sessions.open(client.clone(), false);
-                session.authorize(Requirement::Login).await.map(drop).map_err(|why| why.to_string())
+                session
+                    .authorize(Requirement::Login)
+                    .await
+                    .map(drop)
+                    .map_err(|error| error.to_string().into())
             }
             _ => Ok(()),
         }
@@ -368,12 +409,12 @@ impl Acceptor {
 
     async fn enroll(&self, client: Client, extension: &[u8]) -> Reply {
         let request =
-            decode(extension).map_err(|why| NodeError::Invalid(format!("invalid join request: {why}")));
+            decode(extension).map_err(|error| NodeError::Invalid(format!("invalid join request: {error}")));
         match async { self.services.clients.sessions.open(client, false).enroll(&request?).await }.await {
             Ok(enrollment) => Reply { answer: Ok(self.welcome()), extension: encode(&enrollment) },
-            Err(why) => Reply {
-                answer: Err(why.to_string()),
-                extension: encode(&matches!(why, NodeError::Invalid(_))),
+            Err(error) => Reply {
+                answer: Err(error.to_string()),
+                extension: encode(&matches!(error, NodeError::Invalid(_))),
             },
         }
     }

@@ -31,7 +31,7 @@ type StartupSender = Sender<Result<SocketAddr, StartError>>;
 
 /// The channels from other threads to a server's thread.
 pub(super) struct Channels {
-    pub(super) questions: LocalRequests,
+    pub(super) requests: LocalRequests,
     /// Additional sockets for servers and clients.
     pub(super) sockets: AddedSockets,
     /// Sockets for etcd clients.
@@ -41,7 +41,7 @@ pub(super) struct Channels {
 
 /// Sockets that are added while a server is running. They stay open if it restarts within the process.
 pub(super) struct AddedSockets {
-    new: mpsc::UnboundedReceiver<TcpListener>,
+    receiver: mpsc::UnboundedReceiver<TcpListener>,
     received: Vec<TcpListener>,
     /// How many of them the running server uses.
     used: usize,
@@ -49,15 +49,15 @@ pub(super) struct AddedSockets {
 
 impl AddedSockets {
     pub(super) fn channel() -> (mpsc::UnboundedSender<TcpListener>, AddedSockets) {
-        let (sender, new) = mpsc::unbounded_channel();
-        (sender, AddedSockets { new, received: Vec::new(), used: 0 })
+        let (sender, receiver) = mpsc::unbounded_channel();
+        (sender, AddedSockets { receiver, received: Vec::new(), used: 0 })
     }
 
     /// Returns the next socket that the server does not use yet. Cancel-safe.
     async fn next(&mut self) -> Option<Listener> {
         loop {
             if self.used == self.received.len() {
-                self.received.push(self.new.recv().await?);
+                self.received.push(self.receiver.recv().await?);
             }
             self.used += 1;
             match self.received[self.used - 1].try_clone().and_then(Listener::take) {
@@ -74,18 +74,19 @@ pub(super) fn run(
     metrics: Arc<Metrics>,
     mut channels: Channels,
     started: &StartupSender,
-) -> Result<(), String> {
-    let (mut process, dir) = (Process::new(settings.clone(), metrics), DataDir::real(&settings.data));
-    let no_runtime = || failed_to("start the server's thread");
+) -> Result<(), StartError> {
+    let mut process = Process::new(settings.clone(), metrics);
+    let dir = DataDir::real(&settings.data);
+    let runtime_error = || failed_to("start the server's thread");
     let mut run_once = || {
-        let opened = real::run(process.open(&dir)).map_err(no_runtime())??;
+        let opened = real::run(process.open(&dir)).map_err(runtime_error())??;
         warn_if_shared(&settings.data);
         let trace_file = open_trace(settings, &opened)?;
         let serve = serve(&mut process, opened, &mut channels, started);
-        let Some(trace_file) = trace_file else { return real::run(serve).map_err(no_runtime())? };
-        let served = trace_file.listen(|| real::run(serve)).map_err(no_runtime())?;
+        let Some(trace_file) = trace_file else { return real::run(serve).map_err(runtime_error())? };
+        let result = trace_file.listen(|| real::run(serve)).map_err(runtime_error())?;
         trace_file.finish().map_err(failed_to("write the trace"))?;
-        served
+        result
     };
     loop {
         match run_once() {
@@ -95,7 +96,7 @@ pub(super) fn run(
                 let message = error.to_string();
                 // If the server had already started, the receiver no longer exists.
                 let _ = started.send(Err(error));
-                return Err(message);
+                return Err(StartError::Other(message));
             }
         }
     }
@@ -108,9 +109,9 @@ async fn serve(
     channels: &mut Channels,
     started: &StartupSender,
 ) -> Result<bool, StartError> {
-    let Channels { questions, sockets, etcd, stopped } = channels;
+    let Channels { requests, sockets, etcd, stopped } = channels;
     let mut server: Running = process.start(opened, None).await?;
-    server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), questions.clone())));
+    server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(server.address));
     (sockets.used, etcd.used) = (0, 0);
@@ -160,8 +161,8 @@ fn open_trace(settings: &Settings, opened: &Opened) -> Result<Option<JsonLines<F
         schema: SCHEMA,
         run: RunId { name: settings.cluster.clone(), seed: 0 },
         kit: env!("CARGO_PKG_VERSION").to_owned(),
-        voters: opened.book.initial_members.clone(),
-        servers: opened.book.servers(),
+        voters: opened.address_book.initial_members.clone(),
+        servers: opened.address_book.servers(),
         scripted: Vec::new(),
         durability: Durability::Real,
     };
@@ -173,7 +174,7 @@ fn open_trace(settings: &Settings, opened: &Opened) -> Result<Option<JsonLines<F
 /// Warns if other accounts can look into the data directory. Earlier versions created its files for everybody.
 fn warn_if_shared(folder: &Path) {
     #[cfg(unix)]
-    if folder.metadata().is_ok_and(|found| std::os::unix::fs::MetadataExt::mode(&found) & 0o055 != 0) {
+    if folder.metadata().is_ok_and(|metadata| std::os::unix::fs::MetadataExt::mode(&metadata) & 0o055 != 0) {
         tracing::warn!(
             "other accounts can open the data directory, which holds all values and password hashes. Run `chmod 700 {}`",
             folder.display()

@@ -12,8 +12,7 @@
 //! server announce its address at every start, because with NAT, different peers reach a server at different addresses.
 
 use crate::peers::disk_history::{Refusal, RefusalAction};
-use crate::settings::Service;
-use crate::settings::Settings;
+use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster};
 use crate::storage::directory::DataDir;
 use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
@@ -43,7 +42,7 @@ pub(crate) struct ServerAddresses {
 /// The information that servers exchange about the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Gossip {
-    pub(crate) places: BTreeMap<Server, ServerAddresses>,
+    pub(crate) addresses: BTreeMap<Server, ServerAddresses>,
     /// The members, according to the sender.
     pub(crate) members: BTreeSet<Server>,
     /// The sender's commit index.
@@ -89,7 +88,7 @@ pub(crate) struct AddressBook {
     /// The initial members of the cluster.
     pub(crate) initial_members: Vec<Server>,
     pub(crate) service: Service,
-    places: RefCell<BTreeMap<Server, ServerAddresses>>,
+    addresses: RefCell<BTreeMap<Server, ServerAddresses>>,
     /// The configured addresses of the other servers. These are tried as a fallback, because all servers may have moved
     /// at the same time.
     configured: BTreeMap<Server, String>,
@@ -103,9 +102,9 @@ pub(crate) struct AddressBook {
     /// What a server without a cluster is waiting for.
     pub(crate) wait_reason: RefCell<String>,
     /// The servers that an operator has excluded from the bootstrap.
-    pub(crate) without: RefCell<BTreeSet<Server>>,
+    pub(crate) excluded_servers: RefCell<BTreeSet<Server>>,
     /// The reason why this server is excluded.
-    pub(crate) excluded: RefCell<String>,
+    pub(crate) exclusion_reason: RefCell<String>,
     /// Triggers the next check for whether the cluster has been created.
     pub(crate) recheck: Notify,
     /// How this server should restart.
@@ -168,41 +167,41 @@ impl AddressBook {
         let text = dir.read("places")?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines.map(|line| parse_entry(line).ok_or_else(|| dir.bad_line("places", line)));
-        let mut places: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
+        let mut addresses: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
         let newly_listed =
-            settings.members.keys().copied().filter(|server| !places.contains_key(server)).collect();
+            settings.members.keys().copied().filter(|server| !addresses.contains_key(server)).collect();
         for (server, address) in
             initial.iter().flat_map(|initial| &initial.addresses).chain(&settings.members)
         {
-            let place = ServerAddresses { address: address.clone(), http: None, start: 0 };
-            places.entry(*server).or_insert(place);
+            let entry = ServerAddresses { address: address.clone(), http: None, start: 0 };
+            addresses.entry(*server).or_insert(entry);
         }
         let address = settings.members.get(&me).cloned().unwrap_or_default();
-        let own =
-            places.entry(me).or_insert(ServerAddresses { address: address.clone(), http: None, start: 0 });
+        let own_entry =
+            addresses.entry(me).or_insert(ServerAddresses { address: address.clone(), http: None, start: 0 });
         // While a server is joining, others may have stored a wrong address for it.
-        if own.address != address
-            || own.http.as_ref().is_some_and(|http| settings.http.as_ref() != Some(http))
+        if own_entry.address != address
+            || own_entry.http.as_ref().is_some_and(|http| settings.http.as_ref() != Some(http))
             || stage == Stage::Joining
         {
-            own.start = start;
+            own_entry.start = start;
         }
-        (own.address, own.http) = (address, settings.http.clone());
-        let book = AddressBook {
+        (own_entry.address, own_entry.http) = (address, settings.http.clone());
+        let address_book = AddressBook {
             dir: dir.clone(),
             me,
             cluster: cluster.unwrap_or_else(|| settings.cluster.clone()),
             initial_members,
             service,
-            places: places.into(),
+            addresses: addresses.into(),
             configured: settings.members.clone(),
             newly_listed,
             candidates: RefCell::default(),
             removed_at: Cell::new(0),
             stage: watch::Sender::new(stage),
             wait_reason: RefCell::new("the other servers have not responded yet".to_owned()),
-            without: RefCell::default(),
-            excluded: RefCell::new(outdated.unwrap_or_default().trim_end().to_owned()),
+            excluded_servers: RefCell::default(),
+            exclusion_reason: RefCell::new(outdated.unwrap_or_default().trim_end().to_owned()),
             recheck: Notify::new(),
             next_start: RefCell::default(),
             restart: Notify::new(),
@@ -210,12 +209,12 @@ impl AddressBook {
             is_joining: Cell::new(dir.exists(JOINING_FILE)),
             removed: watch::Sender::new(false),
         };
-        book.save()?;
+        address_book.save()?;
         // Last, because a server that finds this file does not ask for the addresses again.
         if initial.is_some() {
-            write_cluster(dir, &book.initial_members, service, new_name)?;
+            write_cluster(dir, &address_book.initial_members, service, new_name)?;
         }
-        Ok(book)
+        Ok(address_book)
     }
 
     /// Returns this server's ID.
@@ -240,8 +239,8 @@ impl AddressBook {
     }
 
     /// Restarts this server in the given mode.
-    pub(crate) fn restart_as(&self, how: NextStart) {
-        self.next_start.replace(Some(how));
+    pub(crate) fn restart_as(&self, next_start: NextStart) {
+        self.next_start.replace(Some(next_start));
         self.restart.notify_one();
     }
 
@@ -249,26 +248,26 @@ impl AddressBook {
     pub(crate) fn handle_refusal(&self, refusal: &Refusal) {
         match refusal.consequence {
             RefusalAction::None | RefusalAction::AskAgain => {}
-            RefusalAction::Duplicate => self.exclude(&refusal.why, false),
-            RefusalAction::Outdated => self.exclude(&refusal.why, true),
+            RefusalAction::Duplicate => self.exclude(&refusal.reason, false),
+            RefusalAction::Outdated => self.exclude(&refusal.reason, true),
         }
     }
 
     /// Excludes this server from the cluster, for a reason that another server has reported. If its data is outdated,
     /// that fact is persisted across restarts.
-    fn exclude(&self, why: &str, is_outdated: bool) {
+    fn exclude(&self, reason: &str, is_outdated: bool) {
         if !matches!(self.stage(), Stage::Checking | Stage::Returning | Stage::Member) {
             return;
         }
-        tracing::error!("excluded from the cluster: {why}");
-        if is_outdated && let Err(why) = self.dir.write(OUTDATED_FILE, &format!("{why}\n")) {
-            tracing::error!("cannot record that the data is outdated: {why}");
+        tracing::error!("excluded from the cluster: {reason}");
+        if is_outdated && let Err(error) = self.dir.write(OUTDATED_FILE, &format!("{reason}\n")) {
+            tracing::error!("cannot record that the data is outdated: {error}");
         }
         if self.stage() == Stage::Member {
             // Raft already has connections, so restart. The other servers will then report the reason again.
             return self.restart.notify_one();
         }
-        self.excluded.replace(why.to_owned());
+        self.exclusion_reason.replace(reason.to_owned());
         self.stage.send_replace(Stage::Excluded);
     }
 
@@ -291,16 +290,16 @@ impl AddressBook {
 
     /// Whether a server is, was or is about to be a member of this cluster.
     pub(crate) fn knows(&self, server: Server) -> bool {
-        self.places.borrow().contains_key(&server)
+        self.addresses.borrow().contains_key(&server)
     }
 
     /// Returns every known server.
     pub(crate) fn servers(&self) -> Vec<Server> {
-        self.places.borrow().keys().copied().collect()
+        self.addresses.borrow().keys().copied().collect()
     }
 
     pub(crate) fn entry(&self, server: Server) -> Option<ServerAddresses> {
-        self.places.borrow().get(&server).cloned()
+        self.addresses.borrow().get(&server).cloned()
     }
 
     /// Returns the possible addresses of a server, the most likely one first.
@@ -308,7 +307,7 @@ impl AddressBook {
         if let Some(address) = self.candidates.borrow().get(&server) {
             return vec![address.clone()];
         }
-        let known = self.entry(server).map(|place| place.address);
+        let known = self.entry(server).map(|entry| entry.address);
         let configured =
             self.configured.get(&server).filter(|configured| Some(*configured) != known.as_ref());
         known.iter().chain(configured).cloned().collect()
@@ -328,81 +327,85 @@ impl AddressBook {
 
     /// Restricts connections to a server to this address; `None` removes the restriction.
     pub(crate) fn restrict_address(&self, server: Server, address: Option<String>) {
-        let mut tried = self.candidates.borrow_mut();
+        let mut candidates = self.candidates.borrow_mut();
         match address {
-            Some(address) => tried.insert(server, address),
-            None => tried.remove(&server),
+            Some(address) => candidates.insert(server, address),
+            None => candidates.remove(&server),
         };
     }
 
     /// Adopts the address at which a new server has responded.
     pub(crate) fn adopt_address(&self, server: Server, address: String) {
-        let mut places = self.places.borrow_mut();
-        let place =
-            places.entry(server).or_insert(ServerAddresses { address: String::new(), http: None, start: 0 });
-        place.address = address;
+        let mut addresses = self.addresses.borrow_mut();
+        let entry = addresses.entry(server).or_insert(ServerAddresses {
+            address: String::new(),
+            http: None,
+            start: 0,
+        });
+        entry.address = address;
     }
 
     pub(crate) fn entries(&self) -> BTreeMap<Server, ServerAddresses> {
-        self.places.borrow().clone()
+        self.addresses.borrow().clone()
     }
 
     /// Merges newer information from another server: addresses, and whether this server is a member.
     pub(crate) fn merge_gossip(&self, gossip: Gossip) -> io::Result<()> {
         let before = self.entries();
-        for (server, place) in gossip.places {
-            let mut places = self.places.borrow_mut();
-            match places.get_mut(&server) {
+        for (server, entry) in gossip.addresses {
+            let mut addresses = self.addresses.borrow_mut();
+            match addresses.get_mut(&server) {
                 _ if server == self.me => {}
-                Some(known) if known.start > place.start => {}
-                Some(known) if known.start == place.start => known.http = place.http.or(known.http.take()),
-                _ => drop(places.insert(server, place)),
+                Some(known) if known.start > entry.start => {}
+                Some(known) if known.start == entry.start => known.http = entry.http.or(known.http.take()),
+                _ => drop(addresses.insert(server, entry)),
             }
         }
         if !gossip.members.contains(&self.me) {
             self.removed_at.set(self.removed_at.get().max(gossip.index));
         }
-        if *self.places.borrow() == before { Ok(()) } else { self.save() }
+        if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
     }
 
     /// Updates whether this server has been removed, according to its own log and to servers with a longer log.
     pub(crate) fn update_removed(&self, raft: &Raft) {
         let state = raft.state();
-        let stays = raft.members().all().contains(&self.me) && self.removed_at.get() <= state.last_index;
+        let is_member = raft.members().all().contains(&self.me) && self.removed_at.get() <= state.last_index;
         // A leader that is being removed remains the leader until the change is complete.
         let has_joined = self.stage() == Stage::Member && !self.is_joining.get();
-        let removed = !stays && state.role != Role::Leader && has_joined;
+        let removed = !is_member && state.role != Role::Leader && has_joined;
         if self.removed.send_if_modified(|before| std::mem::replace(before, removed) != removed) && removed {
             tracing::warn!("removed from the cluster: stop this server and delete its data");
         }
     }
 
     fn save(&self) -> io::Result<()> {
-        let places = self.places.borrow();
-        let line = |(server, place): (&Server, &ServerAddresses)| {
-            let http = place.http.as_deref().unwrap_or_default();
-            format!("{server} {} {} {http}", place.address, place.start).trim_end().to_owned() + "\n"
+        let addresses = self.addresses.borrow();
+        let line = |(server, entry): (&Server, &ServerAddresses)| {
+            let http = entry.http.as_deref().unwrap_or_default();
+            format!("{server} {} {} {http}", entry.address, entry.start).trim_end().to_owned() + "\n"
         };
-        self.dir.write("places", &places.iter().map(line).collect::<String>())
+        self.dir.write("places", &addresses.iter().map(line).collect::<String>())
     }
 }
 
 /// Whether two addresses lead to the same socket, however they are spelled. A name that does not resolve in time equals
 /// only itself.
-async fn is_same_address(one: &str, other: &str) -> bool {
+async fn is_same_address(first: &str, second: &str) -> bool {
     const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
     let lookup = async |address| {
         timeout(LOOKUP_TIMEOUT, system::resolve(address)).await.ok().and_then(Result::ok).unwrap_or_default()
     };
-    one.eq_ignore_ascii_case(other) || {
-        let (ones, others) = tokio::join!(lookup(one), lookup(other));
-        ones.iter().any(|socket| others.contains(socket))
+    first.eq_ignore_ascii_case(second) || {
+        let (first_sockets, second_sockets) = tokio::join!(lookup(first), lookup(second));
+        first_sockets.iter().any(|socket| second_sockets.contains(socket))
     }
 }
 
 fn parse_entry(line: &str) -> Option<(Server, ServerAddresses)> {
-    let mut words = line.split_whitespace();
-    let server = words.next()?.parse().ok()?;
-    let (address, start) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
-    Some((server, ServerAddresses { address, start, http: words.next().map(str::to_owned) }))
+    let mut fields = line.split_whitespace();
+    let server = fields.next()?.parse().ok()?;
+    let address = fields.next()?.to_owned();
+    let start = fields.next()?.parse().ok()?;
+    Some((server, ServerAddresses { address, start, http: fields.next().map(str::to_owned) }))
 }

@@ -31,8 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The timeouts for connecting to a former address and for the response. Links may be slow, and encryption needs
 /// several round trips.
@@ -49,8 +48,8 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(60);
 
 /// A probe that checks one incarnation of a server.
 struct Probe {
-    start: DiskIdentity,
-    began: Instant,
+    identity: DiskIdentity,
+    started_at: Instant,
     /// The result and when it was obtained.
     result: Option<(Instant, Result<(), Refusal>)>,
 }
@@ -63,31 +62,31 @@ pub(super) struct Applicant {
 
 pub(crate) struct Admission {
     pub(crate) disks: Rc<Disks>,
-    pub(crate) book: Rc<AddressBook>,
+    pub(crate) address_book: Rc<AddressBook>,
     pub(crate) tls: Option<Tls>,
     /// Set when Raft starts.
     pub(crate) raft: OnceCell<Raft>,
     pub(crate) roster: Roster,
     /// The servers whose IDs were unused when this one met them, and that are not voters yet. They may ask to join.
     pub(super) applicants: RefCell<BTreeMap<Server, Applicant>>,
-    inquiries: RefCell<BTreeMap<Server, Probe>>,
+    probes: RefCell<BTreeMap<Server, Probe>>,
 }
 
 impl Admission {
     pub(crate) fn new(
         disks: Rc<Disks>,
-        book: Rc<AddressBook>,
+        address_book: Rc<AddressBook>,
         tls: Option<Tls>,
         roster: Roster,
     ) -> Rc<Admission> {
         Rc::new(Admission {
             disks,
-            book,
+            address_book,
             tls,
             raft: OnceCell::new(),
             roster,
             applicants: RefCell::default(),
-            inquiries: RefCell::default(),
+            probes: RefCell::default(),
         })
     }
 
@@ -97,15 +96,15 @@ impl Admission {
         self: &Rc<Self>,
         server: Server,
         identity: &ServerIdentity,
-        past: Option<&DiskHistory>,
+        history: Option<&DiskHistory>,
         address: Option<&str>,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<(), Refusal> {
         self.record_acks(server);
-        let Some(met) = self.disks.compare(server, identity, past)? else { return Ok(()) };
-        self.check_for_original(server, &met, identity.into(), address, within).await?;
+        let Some(record) = self.disks.compare(server, identity, history)? else { return Ok(()) };
+        self.check_for_original(server, &record, identity.into(), address, timeout).await?;
         // Another incarnation may have been accepted during the probe.
-        self.disks.compare(server, identity, past).map(drop)
+        self.disks.compare(server, identity, history).map(drop)
     }
 
     /// Checks another server and records its incarnation. `address` is the address that this server dialled, or `None`
@@ -114,20 +113,20 @@ impl Admission {
         self: &Rc<Self>,
         server: Server,
         identity: &ServerIdentity,
-        past: Option<&DiskHistory>,
+        history: Option<&DiskHistory>,
         address: Option<&str>,
     ) -> Result<(), Refusal> {
-        self.check(server, identity, past, address, PROBE_TIMEOUT).await?;
-        if past.is_some_and(|past| !past.takes_part) {
+        self.check(server, identity, history, address, PROBE_TIMEOUT).await?;
+        if history.is_some_and(|history| !history.is_participating) {
             return Ok(());
         }
-        self.disks.accept(server, identity.into(), address).map_err(Refusal::from)
+        self.disks.accept(server, identity.into(), address)
     }
 
     /// Returns this server's handshake extension: its encoded disk history.
     pub(crate) fn encoded_history(&self) -> Vec<u8> {
         encode(&DiskHistory {
-            takes_part: !matches!(self.book.stage(), Stage::Checking | Stage::Excluded),
+            is_participating: !matches!(self.address_book.stage(), Stage::Checking | Stage::Excluded),
             ..self.disks.history.clone()
         })
     }
@@ -137,9 +136,9 @@ impl Admission {
     fn record_acks(&self, server: Server) {
         if self.disks.has_reported(server)
             && let Some(raft) = self.raft.get()
-            && let Some(heard) = raft.heard().get(&server)
+            && let Some(progress) = raft.heard().get(&server)
         {
-            self.disks.confirm(server, None, heard.matched.min(raft.state().commit_index));
+            self.disks.confirm(server, None, progress.matched.min(raft.state().commit_index));
         }
     }
 
@@ -153,23 +152,26 @@ impl Admission {
         let (stream, reply, certificate) =
             handshake::call_with_certificate(socket, hello, &self.encoded_history(), self.tls.as_ref())
                 .await?;
-        let denied = |Refusal { why, consequence }| {
+        let denied = |Refusal { reason, consequence }| {
             // Temporary refusals are not reported to operators.
-            let passes = consequence == RefusalAction::AskAgain;
-            io::Error::new(if passes { ErrorKind::WouldBlock } else { ErrorKind::PermissionDenied }, why)
+            let is_temporary = consequence == RefusalAction::AskAgain;
+            io::Error::new(
+                if is_temporary { ErrorKind::WouldBlock } else { ErrorKind::PermissionDenied },
+                reason,
+            )
         };
-        let welcome = reply.answer.map_err(|why| {
-            let refusal = Refusal { why, consequence: decode(&reply.extension).unwrap_or_default() };
-            self.book.handle_refusal(&refusal);
+        let welcome = reply.answer.map_err(|reason| {
+            let refusal = Refusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
+            self.address_book.handle_refusal(&refusal);
             denied(refusal)
         })?;
-        let past = decode(&reply.extension).ok();
+        let history = decode(&reply.extension).ok();
         if let Some(certificate) = &certificate {
             // A restored cluster may reach a listed server before that one asks to join.
             self.accept_applicant(welcome.server, certificate);
         }
-        let admitted = self.admit(welcome.server, &welcome.card, past.as_ref(), Some(address)).await;
-        admitted.map_err(denied)?;
+        let result = self.admit(welcome.server, &welcome.card, history.as_ref(), Some(address)).await;
+        result.map_err(denied)?;
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
         let mut trust = Trust::new(tls, Some(certificate));
@@ -181,47 +183,50 @@ impl Admission {
     async fn check_for_original(
         self: &Rc<Self>,
         server: Server,
-        met: &KnownServer,
-        new: DiskIdentity,
+        record: &KnownServer,
+        identity: DiskIdentity,
         address: Option<&str>,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<(), Refusal> {
-        let known = met.address.iter().cloned().chain(self.book.addresses_of(server));
+        let known = record.address.iter().cloned().chain(self.address_book.addresses_of(server));
         let addresses: BTreeSet<String> = known.filter(|known| Some(&**known) != address).collect();
         if addresses.is_empty() {
             return Ok(());
         }
-        let end = Instant::now() + within;
+        let deadline = Instant::now() + timeout;
         loop {
-            let (began, result) = match self.inquiries.borrow().get(&server).filter(|one| one.start == new) {
-                Some(Probe { began, result, .. }) => (Some(*began), result.clone()),
-                None => (None, None),
-            };
+            let (started_at, result) =
+                match self.probes.borrow().get(&server).filter(|probe| probe.identity == identity) {
+                    Some(Probe { started_at, result, .. }) => (Some(*started_at), result.clone()),
+                    None => (None, None),
+                };
             match result {
-                Some((at, result))
-                    if at.elapsed() < if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT } =>
+                Some((finished_at, result))
+                    if finished_at.elapsed() < if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT } =>
                 {
                     return result;
                 }
-                None if began.is_some() => {}
+                None if started_at.is_some() => {}
                 _ => {
-                    let began = began.unwrap_or_else(Instant::now);
-                    let inquiry = Probe { start: new, began, result: None };
-                    self.inquiries.borrow_mut().insert(server, inquiry);
-                    let (admission, addresses) = (self.clone(), addresses.clone());
+                    let started_at = started_at.unwrap_or_else(Instant::now);
+                    let probe = Probe { identity, started_at, result: None };
+                    self.probes.borrow_mut().insert(server, probe);
+                    let admission = self.clone();
+                    let addresses = addresses.clone();
                     tokio::task::spawn_local(async move {
-                        let result = admission.look_for_original(server, new, addresses, began).await;
-                        if let Some(one) = admission.inquiries.borrow_mut().get_mut(&server)
-                            && one.start == new
+                        let result =
+                            admission.look_for_original(server, identity, addresses, started_at).await;
+                        if let Some(probe) = admission.probes.borrow_mut().get_mut(&server)
+                            && probe.identity == identity
                         {
-                            one.result = Some((Instant::now(), result));
+                            probe.result = Some((Instant::now(), result));
                         }
                     });
                 }
             }
-            if Instant::now() >= end {
-                let why = format!("{server} has restarted, and its former address has not responded yet");
-                return Err(Refusal { why, consequence: RefusalAction::AskAgain });
+            if Instant::now() >= deadline {
+                let reason = format!("{server} has restarted, and its former address has not responded yet");
+                return Err(Refusal { reason, consequence: RefusalAction::AskAgain });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -230,18 +235,18 @@ impl Admission {
     async fn look_for_original(
         &self,
         server: Server,
-        new: DiskIdentity,
+        identity: DiskIdentity,
         addresses: BTreeSet<String>,
-        began: Instant,
+        started_at: Instant,
     ) -> Result<(), Refusal> {
-        let asked =
+        let probes =
             addresses.into_iter().map(async |address| (self.probe_address(server, &address).await, address));
-        for (answer, address) in join_all(asked).await {
-            let consequence = answer.action_for(new);
-            if consequence == RefusalAction::AskAgain && began.elapsed() > SILENCE_LIMIT {
+        for (result, address) in join_all(probes).await {
+            let consequence = result.action_for(identity);
+            if consequence == RefusalAction::AskAgain && started_at.elapsed() > SILENCE_LIMIT {
                 continue;
             }
-            let why = match consequence {
+            let reason = match consequence {
                 RefusalAction::None | RefusalAction::Outdated => continue,
                 RefusalAction::Duplicate => format!(
                     "another instance of {server} is running at {address} with the same data, so this one is a \
@@ -252,7 +257,7 @@ impl Admission {
                      responding. It may be a paused server with the same data; stop it"
                 ),
             };
-            return Err(Refusal { why, consequence });
+            return Err(Refusal { reason, consequence });
         }
         Ok(())
     }
@@ -263,7 +268,7 @@ impl Admission {
         };
         // All versions answer a client's handshake and include the identity of their incarnation.
         let hello = Hello {
-            cluster: Some(self.book.cluster.clone()),
+            cluster: Some(self.address_book.cluster.clone()),
             from: Node::Client(0),
             to: Some(server),
             purpose: Purpose::Node,
@@ -272,9 +277,10 @@ impl Admission {
         match timeout(CHECK_TIMEOUT, handshake::call(socket, &hello, &[], self.tls.as_ref())).await {
             Ok(Ok((_, reply))) => {
                 // Earlier versions do not report whether they are participating.
-                let takes_part = decode::<DiskHistory>(&reply.extension).map_or(true, |past| past.takes_part);
+                let is_participating =
+                    decode::<DiskHistory>(&reply.extension).map_or(true, |history| history.is_participating);
                 match reply.answer {
-                    Ok(welcome) if takes_part => ProbeResult::Running((&welcome.card).into()),
+                    Ok(welcome) if is_participating => ProbeResult::Running((&welcome.card).into()),
                     _ => ProbeResult::NotRunning,
                 }
             }

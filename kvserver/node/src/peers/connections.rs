@@ -3,17 +3,16 @@
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
 use crate::peers::control::{
-    ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, query_server,
+    ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, QueryError, query_server,
 };
 use crate::peers::counted::Counted;
 use crate::peers::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
 use crate::replication::{ReplicaEnd, StoreEnd};
-use crate::settings::Service;
-use crate::settings::Settings;
+use crate::settings::{Service, Settings};
 use futures::future::join_all;
+use kv_cluster::NodeClient;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
 use kv_cluster::protocol::{NodeError, NodeStatus};
-use kv_cluster::{NodeClient, describe_rpc_error};
 use kv_http::metrics::Metrics;
 use kvclient::protocol::KvEnd;
 use kvserver::PeerEnds;
@@ -36,7 +35,7 @@ pub(crate) struct Peer {
     /// Requests that any program may send.
     pub(crate) node: NodeClient,
     /// Requests that only servers may send.
-    pub(crate) own: PeerRpcClient<End<PeerRpcRequest, PeerRpcResponse>>,
+    pub(crate) internal: PeerRpcClient<End<PeerRpcRequest, PeerRpcResponse>>,
     /// Requests that servers may send before they belong to the same cluster.
     pub(crate) control: ControlRpcClient<End<ControlRpcRequest, ControlRpcResponse>>,
 }
@@ -44,12 +43,9 @@ pub(crate) struct Peer {
 impl Peer {
     /// Returns what the peer knows about its cluster, and which service it runs. Older servers create their cluster
     /// without waiting for the others, so their cluster is always considered created.
-    pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), String> {
-        query_server(
-            || self.control.clone(),
-            async || self.node.status(context()).await.map_err(|why| describe_rpc_error(&why)),
-        )
-        .await
+    pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), QueryError> {
+        let status = async || self.node.status(context()).await.map_err(QueryError::Rpc);
+        query_server(|| self.control.clone(), status).await
     }
 }
 
@@ -140,12 +136,15 @@ struct PeerConnector {
 impl PeerConnector {
     /// Returns why this server must not open such a connection at its current stage.
     fn obstacle(&self) -> Option<&'static str> {
-        let (book, purpose) = (&self.admission.book, self.hello.purpose);
-        match book.stage() {
+        let address_book = &self.admission.address_book;
+        let purpose = self.hello.purpose;
+        match address_book.stage() {
             Stage::New if !matches!(purpose, Purpose::Control | Purpose::Node) => {
                 Some("the cluster has not been created yet")
             }
-            Stage::Joining if !book.contacted.get() => Some("the cluster has not added this server yet"),
+            Stage::Joining if !address_book.contacted.get() => {
+                Some("the cluster has not added this server yet")
+            }
             // A handshake for any other purpose would make the others record this start.
             Stage::Checking if purpose != Purpose::Control => Some(JUST_STARTED),
             Stage::Returning if matches!(purpose, Purpose::Raft | Purpose::StoreRaft) => Some(JUST_STARTED),
@@ -161,16 +160,16 @@ impl PeerConnector {
         if let Some(obstacle) = self.obstacle() {
             return Err(io::Error::new(ErrorKind::NotConnected, obstacle));
         }
-        let (addresses, attempt) =
-            (admission.book.addresses_of(*to), attempts.replace(attempts.get().wrapping_add(1)));
+        let addresses = admission.address_book.addresses_of(*to);
+        let attempt = attempts.replace(attempts.get().wrapping_add(1));
         let address = addresses.get(attempt % addresses.len().max(1));
         let address = address.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the address is unknown"))?;
-        let connected = system::connect(address).await;
+        let result = system::connect(address).await;
         // Other connections also go to servers that have left the cluster.
-        if connected.is_err() && hello.purpose == Purpose::StoreRaft {
+        if result.is_err() && hello.purpose == Purpose::StoreRaft {
             metrics.etcd.record_peer_failure(*to);
         }
-        let (socket, _) = connected?;
+        let (socket, _) = result?;
         if hello.purpose == Purpose::Control {
             // For control requests, the caller checks the response itself.
             return Handshake::new(hello.clone(), admission.tls.clone()).perform(socket).await;
@@ -178,15 +177,15 @@ impl PeerConnector {
         let stream = admission.call(socket, hello, address).await;
         let refusal =
             stream.as_ref().err().filter(|error| is_refusal(error.kind())).map(io::Error::to_string);
-        let before = match &refusal {
+        let previous = match &refusal {
             Some(refusal) => refusals.borrow_mut().insert(*to, refusal.clone()),
             // The connection was accepted, or the other server is down.
             None => refusals.borrow_mut().remove(to),
         };
-        if let Some(refusal) = refusal.filter(|refusal| before.as_ref() != Some(refusal)) {
+        if let Some(refusal) = refusal.filter(|refusal| previous.as_ref() != Some(refusal)) {
             tracing::error!("cannot connect to {to}: {refusal}");
         }
-        Ok(Box::new(Counted(stream?, metrics.etcd.peer(*to))))
+        Ok(Box::new(Counted { stream: stream?, traffic: metrics.etcd.peer(*to) }))
     }
 }
 
@@ -243,9 +242,9 @@ impl Caller<'_> {
     pub(crate) fn peers(&self, raft: Raft) -> Peers {
         let peer = |server| {
             let node = NodeClient::from(self.end(server, Purpose::Node));
-            let own = PeerRpcClient::from(self.end(server, Purpose::Peer));
+            let internal = PeerRpcClient::from(self.end(server, Purpose::Peer));
             let control = ControlRpcClient::from(self.end(server, Purpose::Control));
-            (server, Peer { node, own, control })
+            (server, Peer { node, internal, control })
         };
         Peers {
             me: self.settings.me,
@@ -272,9 +271,10 @@ impl Caller<'_> {
         // Until servers belong to the same cluster, they only know the cluster name from the settings.
         let is_control = purpose == Purpose::Control;
         let admission = self.admission.clone();
-        let cluster = if is_control { &self.settings.cluster } else { &admission.book.cluster }.clone();
-        let card = Some(admission.disks.own.clone());
-        let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card };
+        let cluster =
+            if is_control { &self.settings.cluster } else { &admission.address_book.cluster }.clone();
+        let identity = Some(admission.disks.identity.clone());
+        let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card: identity };
         let options = tcp::Options { call_timeout: Duration::from_secs(10), ..tcp::Options::default() };
         let connector = PeerConnector {
             hello,

@@ -7,9 +7,9 @@
 
 use crate::peers::disk_history::{DiskHistory, DiskIdentity, Refusal};
 use crate::settings::Service;
-use kv_cluster::describe_rpc_error;
 use kv_cluster::handshake::ServerIdentity;
 use kv_cluster::protocol::NodeStatus;
+use kv_cluster::{ClusterError, describe_rpc_error};
 use kv_store::auth::Secret;
 use labrpc::tcp::Unreachable;
 use labrpc::{End, context};
@@ -27,7 +27,7 @@ pub(crate) struct ClusterView {
     /// The initial members of the cluster, or the configured ones if it has not been created yet.
     pub(crate) initial_members: Vec<Server>,
     /// The addresses of servers.
-    pub(crate) places: BTreeMap<Server, String>,
+    pub(crate) addresses: BTreeMap<Server, String>,
     /// The disk identity of this server and of every server that it has seen.
     pub(crate) disks: BTreeMap<Server, DiskIdentity>,
     /// The cluster name that the servers use internally.
@@ -41,17 +41,30 @@ impl From<NodeStatus> for ClusterView {
         ClusterView {
             created: true,
             initial_members: status.founders,
-            places: status.members.into_iter().map(|member| (member.server, member.address)).collect(),
+            addresses: status.members.into_iter().map(|member| (member.server, member.address)).collect(),
             disks: BTreeMap::new(),
             cluster: status.cluster,
         }
     }
 }
 
+/// Why a server could not be asked about its cluster.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum QueryError {
+    #[error("{}", describe_rpc_error(.0))]
+    Rpc(RpcError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    #[error("request timed out")]
+    TimedOut,
+}
+
 /// Whether a server closed the connection during the handshake without a response.
-fn was_closed(why: &RpcError) -> bool {
-    let RpcError::Send(why) = why else { return false };
-    why.downcast_ref::<Unreachable>().is_some_and(|gone| gone.why.kind() == ErrorKind::ConnectionAborted)
+fn was_closed(error: &RpcError) -> bool {
+    let RpcError::Send(error) = error else { return false };
+    error
+        .downcast_ref::<Unreachable>()
+        .is_some_and(|unreachable| unreachable.why.kind() == ErrorKind::ConnectionAborted)
 }
 
 /// A client for one server.
@@ -65,21 +78,23 @@ pub(crate) type ControlClient = ControlRpcClient<End<ControlRpcRequest, ControlR
 /// Returns an error if any of the requests fails, in which case the caller must not assume anything about the server.
 pub(crate) async fn query_server(
     control: impl Fn() -> ControlClient,
-    status: impl AsyncFn() -> Result<NodeStatus, String>,
-) -> Result<(ClusterView, Service), String> {
-    let mut earlier = None;
+    status: impl AsyncFn() -> Result<NodeStatus, QueryError>,
+) -> Result<(ClusterView, Service), QueryError> {
+    let mut legacy_view = None;
     loop {
         let control = control();
-        match (control.view(context()).await, earlier) {
+        match (control.view(context()).await, legacy_view) {
             (Ok(view), _) => {
                 let service = control.service(context()).await;
-                return service.map(|service| (view, service)).map_err(|why| describe_rpc_error(&why));
+                return service.map(|service| (view, service)).map_err(QueryError::Rpc);
             }
             // Older servers close the connection on this request but respond to other requests. A server that is
             // shutting down also closes it, but does not respond to the next request.
-            (Err(why), None) if was_closed(&why) => earlier = Some(ClusterView::from(status().await?)),
-            (Err(why), Some(view)) if was_closed(&why) => return Ok((view, Service::Lab)),
-            (Err(why), _) => return Err(describe_rpc_error(&why)),
+            (Err(error), None) if was_closed(&error) => {
+                legacy_view = Some(ClusterView::from(status().await?))
+            }
+            (Err(error), Some(view)) if was_closed(&error) => return Ok((view, Service::Lab)),
+            (Err(error), _) => return Err(QueryError::Rpc(error)),
         }
     }
 }

@@ -22,12 +22,12 @@ pub(crate) struct DiskIdentity {
     /// How many times the server has started from this disk.
     pub(crate) start: u32,
     /// A random number chosen at that start.
-    pub(crate) drawn: u64,
+    pub(crate) nonce: u64,
 }
 
 impl From<&ServerIdentity> for DiskIdentity {
     fn from(server: &ServerIdentity) -> DiskIdentity {
-        DiskIdentity { disk: server.disk, start: server.start, drawn: server.drawn }
+        DiskIdentity { disk: server.disk, start: server.start, nonce: server.drawn }
     }
 }
 
@@ -36,11 +36,11 @@ impl From<&ServerIdentity> for DiskIdentity {
 pub(crate) struct DiskHistory {
     /// False while the server is asking whether it may rejoin, and after it has been excluded. While this is false,
     /// peers do not record this start, and it does not block other starts.
-    pub(crate) takes_part: bool,
+    pub(crate) is_participating: bool,
     /// Earlier starts with their random numbers.
     pub(crate) starts: Vec<(u32, u64)>,
     /// The index of the last log entry at startup.
-    pub(crate) last: Index,
+    pub(crate) last_index: Index,
 }
 
 /// What a server stores about a peer.
@@ -73,7 +73,7 @@ pub(crate) enum Conflict {
     /// The disk was copied, and another copy has been accepted since then.
     Diverged,
     /// Its log ends before an entry that it has acknowledged.
-    LostEntries { last: Index, confirmed: Index },
+    LostEntries { last_index: Index, confirmed: Index },
 }
 
 /// What a refused server should do. Sent after the reason in the handshake.
@@ -93,13 +93,13 @@ pub(crate) enum RefusalAction {
 /// Why a server was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Refusal {
-    pub(crate) why: String,
+    pub(crate) reason: String,
     pub(crate) consequence: RefusalAction,
 }
 
 impl From<String> for Refusal {
-    fn from(why: String) -> Refusal {
-        Refusal { why, consequence: RefusalAction::None }
+    fn from(reason: String) -> Refusal {
+        Refusal { reason, consequence: RefusalAction::None }
     }
 }
 
@@ -129,25 +129,25 @@ impl KnownServer {
     /// Compares a server's current identity and history with this record.
     pub(crate) fn compare(
         &self,
-        now: DiskIdentity,
-        past: Option<&DiskHistory>,
+        current: DiskIdentity,
+        history: Option<&DiskHistory>,
     ) -> Result<StartStatus, Conflict> {
-        let before = self.identity;
-        if now == before {
+        let previous = self.identity;
+        if current == previous {
             return Ok(StartStatus::Same);
         }
-        if now.disk != before.disk {
+        if current.disk != previous.disk {
             return Err(Conflict::OtherDisk);
         }
-        if now.start <= before.start {
+        if current.start <= previous.start {
             return Err(Conflict::EarlierStart);
         }
-        let Some(past) = past else { return Ok(StartStatus::Restarted) };
-        if past.starts.iter().any(|(start, drawn)| *start == before.start && *drawn != before.drawn) {
+        let Some(history) = history else { return Ok(StartStatus::Restarted) };
+        if history.starts.iter().any(|(start, nonce)| *start == previous.start && *nonce != previous.nonce) {
             return Err(Conflict::Diverged);
         }
-        if past.last < self.confirmed {
-            return Err(Conflict::LostEntries { last: past.last, confirmed: self.confirmed });
+        if history.last_index < self.confirmed {
+            return Err(Conflict::LostEntries { last_index: history.last_index, confirmed: self.confirmed });
         }
         Ok(StartStatus::Restarted)
     }

@@ -26,7 +26,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct Disks {
     dir: DataDir,
     /// This server's identity.
-    pub(crate) own: ServerIdentity,
+    pub(crate) identity: ServerIdentity,
     /// The history of this server's disk, as sent to peers.
     pub(crate) history: DiskHistory,
     known: RefCell<BTreeMap<Server, KnownServer>>,
@@ -37,24 +37,24 @@ pub(crate) struct Disks {
     /// The version of the file's content, incremented with each change.
     version: Cell<u64>,
     /// The version that was last written.
-    written: Arc<Mutex<u64>>,
-    saved: Cell<Instant>,
+    written_version: Arc<Mutex<u64>>,
+    saved_at: Cell<Instant>,
 }
 
 fn parse(line: &str) -> Option<(Server, KnownServer)> {
-    let mut words = line.split_whitespace();
-    let server = words.next()?.parse().ok()?;
-    let disk = u64::from_str_radix(words.next()?, 16).ok()?;
-    let start = words.next()?.parse().ok()?;
-    let identity = DiskIdentity { disk, start, drawn: u64::from_str_radix(words.next()?, 16).ok()? };
-    let address = words.next().filter(|address| *address != "-").map(str::to_owned);
-    let confirmed = words.next().map_or(Some(0), |index| index.parse().ok())?;
+    let mut fields = line.split_whitespace();
+    let server = fields.next()?.parse().ok()?;
+    let disk = u64::from_str_radix(fields.next()?, 16).ok()?;
+    let start = fields.next()?.parse().ok()?;
+    let identity = DiskIdentity { disk, start, nonce: u64::from_str_radix(fields.next()?, 16).ok()? };
+    let address = fields.next().filter(|address| *address != "-").map(str::to_owned);
+    let confirmed = fields.next().map_or(Some(0), |index| index.parse().ok())?;
     Some((server, KnownServer { identity, address, confirmed }))
 }
 
 impl Disks {
     /// Reads the file in the data directory, if it exists.
-    pub(crate) fn open(dir: &DataDir, own: ServerIdentity, past: DiskHistory) -> io::Result<Disks> {
+    pub(crate) fn open(dir: &DataDir, identity: ServerIdentity, history: DiskHistory) -> io::Result<Disks> {
         let text = dir.read(FILE)?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines
@@ -62,14 +62,14 @@ impl Disks {
             .collect::<Result<_, _>>()?;
         Ok(Disks {
             dir: dir.clone(),
-            own,
-            history: past,
+            identity,
+            history,
             known: RefCell::new(known),
             reports_history: RefCell::default(),
             has_reported: RefCell::default(),
             version: Cell::new(0),
-            written: Arc::default(),
-            saved: Cell::new(Instant::now()),
+            written_version: Arc::default(),
+            saved_at: Cell::new(Instant::now()),
         })
     }
 
@@ -81,28 +81,28 @@ impl Disks {
         &self,
         server: Server,
         identity: &ServerIdentity,
-        past: Option<&DiskHistory>,
+        history: Option<&DiskHistory>,
     ) -> Result<Option<KnownServer>, Refusal> {
-        if identity.members != self.own.members {
-            let why = format!(
+        if identity.members != self.identity.members {
+            let reason = format!(
                 "{server} has a different list of initial members ({}) than this server ({}). Give all initial \
                  members the same list, and start additional servers with `--cluster-join`",
                 format_servers(&identity.members),
-                format_servers(&self.own.members)
+                format_servers(&self.identity.members)
             );
-            return Err(Refusal::from(why));
+            return Err(Refusal::from(reason));
         }
-        if past.is_some() {
+        if history.is_some() {
             self.reports_history.borrow_mut().insert(server);
         } else {
             self.reports_history.borrow_mut().remove(&server);
         }
-        let Some(met) = self.get(server) else { return Ok(None) };
-        match met.compare(identity.into(), past) {
+        let Some(record) = self.get(server) else { return Ok(None) };
+        match record.compare(identity.into(), history) {
             Ok(StartStatus::Same) => Ok(None),
-            Ok(StartStatus::Restarted) => Ok(Some(met)),
+            Ok(StartStatus::Restarted) => Ok(Some(record)),
             Err(conflict) => {
-                Err(Refusal { why: explain(server, conflict), consequence: RefusalAction::Outdated })
+                Err(Refusal { reason: explain(server, conflict), consequence: RefusalAction::Outdated })
             }
         }
     }
@@ -116,44 +116,45 @@ impl Disks {
         server: Server,
         identity: DiskIdentity,
         address: Option<&str>,
-    ) -> Result<(), String> {
-        let before = self.known.borrow().get(&server).cloned();
-        let confirmed = before.as_ref().map_or(0, |met| met.confirmed);
-        let known = before.as_ref().and_then(|met| met.address.clone());
-        let met = KnownServer { identity, address: address.map(str::to_owned).or(known), confirmed };
-        if before.as_ref() == Some(&met) {
+    ) -> Result<(), Refusal> {
+        let previous = self.known.borrow().get(&server).cloned();
+        let confirmed = previous.as_ref().map_or(0, |record| record.confirmed);
+        let known_address = previous.as_ref().and_then(|record| record.address.clone());
+        let record =
+            KnownServer { identity, address: address.map(str::to_owned).or(known_address), confirmed };
+        if previous.as_ref() == Some(&record) {
             return Ok(());
         }
-        if before.as_ref().is_none_or(|before| before.identity != identity) {
+        if previous.as_ref().is_none_or(|previous| previous.identity != identity) {
             self.has_reported.borrow_mut().remove(&server);
         }
-        self.known.borrow_mut().insert(server, met);
+        self.known.borrow_mut().insert(server, record);
         let saved = match self.save() {
             // The file will be written later. Refusing the server would be worse than forgetting its start.
-            Err(why) if matches!(why.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
+            Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
             saved => saved,
         };
-        saved.map_err(|why| {
-            match before {
-                Some(before) => self.known.borrow_mut().insert(server, before),
+        saved.map_err(|error| {
+            match previous {
+                Some(previous) => self.known.borrow_mut().insert(server, previous),
                 None => self.known.borrow_mut().remove(&server),
             };
-            format!("cannot write {}: {why}", self.dir.folder.path(FILE).display())
+            format!("cannot write {}: {error}", self.dir.folder.path(FILE).display()).into()
         })
     }
 
     /// Records that a server's log is committed and durable up to `index`. The server either reported this for its
     /// current start or acknowledged it to this leader.
     pub(crate) fn confirm(&self, server: Server, start: Option<DiskIdentity>, index: Index) {
-        if let Some(met) = self.known.borrow_mut().get_mut(&server)
-            && start.is_none_or(|start| start == met.identity)
+        if let Some(record) = self.known.borrow_mut().get_mut(&server)
+            && start.is_none_or(|start| start == record.identity)
         {
-            met.confirmed = met.confirmed.max(index);
+            record.confirmed = record.confirmed.max(index);
             if start.is_some() {
                 self.has_reported.borrow_mut().insert(server);
             }
         }
-        if self.saved.get().elapsed() > SAVE_INTERVAL {
+        if self.saved_at.get().elapsed() > SAVE_INTERVAL {
             // Write on another thread, because a slow disk must not block the server.
             tokio::spawn(labrpc::system::run_blocking(self.prepare_save()));
         }
@@ -177,18 +178,18 @@ impl Disks {
     /// Returns the disk identities of all known servers, including this one.
     pub(crate) fn all(&self, me: Server) -> BTreeMap<Server, DiskIdentity> {
         let known = self.known.borrow();
-        let others = known.iter().map(|(server, met)| (*server, met.identity));
-        others.chain([(me, DiskIdentity::from(&self.own))]).collect()
+        let others = known.iter().map(|(server, record)| (*server, record.identity));
+        others.chain([(me, DiskIdentity::from(&self.identity))]).collect()
     }
 
     /// Whether this server knows `server` and has recorded this disk ID for it.
     pub(crate) fn knows_disk(&self, server: Server, disk: u64) -> bool {
-        self.known.borrow().get(&server).is_some_and(|met| met.identity.disk == disk)
+        self.known.borrow().get(&server).is_some_and(|record| record.identity.disk == disk)
     }
 
     /// Returns the start number that a server had when it last connected.
     pub(crate) fn start_number(&self, server: Server) -> Option<u32> {
-        self.known.borrow().get(&server).map(|met| met.identity.start)
+        self.known.borrow().get(&server).map(|record| record.identity.start)
     }
 
     /// Adopts the disk identities that peers have recorded for servers this server has not seen.
@@ -198,8 +199,8 @@ impl Disks {
         disks: impl Iterator<Item = (Server, DiskIdentity)>,
     ) -> io::Result<()> {
         for (server, identity) in disks.filter(|(server, _)| *server != me) {
-            let met = KnownServer { identity, address: None, confirmed: 0 };
-            self.known.borrow_mut().entry(server).or_insert(met);
+            let record = KnownServer { identity, address: None, confirmed: 0 };
+            self.known.borrow_mut().entry(server).or_insert(record);
         }
         self.save()
     }
@@ -211,14 +212,16 @@ impl Disks {
 
     /// Returns a function that writes the current content, unless a later version has already been written.
     fn prepare_save(&self) -> impl FnOnce() -> io::Result<()> + Send + 'static {
-        self.saved.set(Instant::now());
+        self.saved_at.set(Instant::now());
         self.version.set(self.version.get() + 1);
-        let (version, written, folder) = (self.version.get(), self.written.clone(), self.dir.folder.clone());
+        let version = self.version.get();
+        let written = self.written_version.clone();
+        let folder = self.dir.folder.clone();
         let known = self.known.borrow();
         let line = |(server, KnownServer { identity, address, confirmed }): (&Server, &KnownServer)| {
-            let DiskIdentity { disk, start, drawn } = identity;
+            let DiskIdentity { disk, start, nonce } = identity;
             let address = address.as_deref().unwrap_or("-");
-            format!("{server} {disk:016x} {start} {drawn:016x} {address} {confirmed}\n")
+            format!("{server} {disk:016x} {start} {nonce:016x} {address} {confirmed}\n")
         };
         let text: String = known.iter().map(line).collect();
         move || {
@@ -234,16 +237,16 @@ impl Disks {
 }
 
 fn explain(server: Server, conflict: Conflict) -> String {
-    let what = match conflict {
+    let cause = match conflict {
         Conflict::OtherDisk => "its disk has been replaced or wiped".to_owned(),
         Conflict::EarlierStart => "its data is older than the data from its last run".to_owned(),
         Conflict::Diverged => "a server has since been started from another copy of its data".to_owned(),
-        Conflict::LostEntries { last, confirmed } => {
-            format!("its log ends at entry {last}, but it had acknowledged entry {confirmed}")
+        Conflict::LostEntries { last_index, confirmed } => {
+            format!("its log ends at entry {last_index}, but it had acknowledged entry {confirmed}")
         }
     };
     format!(
-        "{server} may have lost votes and entries that it had acknowledged: {what}. Start it with the data \
+        "{server} may have lost votes and entries that it had acknowledged: {cause}. Start it with the data \
          directory it last used, not with a copy or backup. If that directory is lost, replace {server}: start a \
          server with a new ID, an empty data directory and `--cluster-replace {server}`"
     )

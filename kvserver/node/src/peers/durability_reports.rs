@@ -22,10 +22,10 @@ impl Peers {
         let disks = &self.admission.disks;
         // Earlier versions would close the connection.
         let reports = self.members().filter(|(server, _)| disks.reports_history(*server)).map(|(_, peer)| {
-            let own = DiskIdentity::from(&disks.own);
+            let identity = DiskIdentity::from(&disks.identity);
             timeout(
                 RESPONSE_TIMEOUT,
-                peer.control.confirmed(context(), self.me, own, wal.durably_committed()),
+                peer.control.confirmed(context(), self.me, identity, wal.durably_committed()),
             )
         });
         // If one fails, the next report follows soon.

@@ -23,35 +23,38 @@ impl Peers {
     /// Returns the servers to exchange addresses with: all known servers, except those whose address now belongs to a
     /// member. Former members are included so that they learn of their removal.
     fn gossip_targets(&self) -> Vec<Server> {
-        let (book, members) = (&self.admission.book, self.raft.members().all());
-        let at = |server: &Server| book.entry(*server).map(|place| place.address);
-        let taken: BTreeSet<_> = members.iter().filter_map(at).collect();
-        let there =
-            |server: &Server| members.contains(server) || at(server).is_some_and(|at| !taken.contains(&at));
-        book.servers().into_iter().filter(there).collect()
+        let address_book = &self.admission.address_book;
+        let members = self.raft.members().all();
+        let address_of = |server: &Server| address_book.entry(*server).map(|entry| entry.address);
+        let member_addresses: BTreeSet<_> = members.iter().filter_map(address_of).collect();
+        let is_reachable = |server: &Server| {
+            members.contains(server)
+                || address_of(server).is_some_and(|address| !member_addresses.contains(&address))
+        };
+        address_book.servers().into_iter().filter(is_reachable).collect()
     }
 
     pub(crate) async fn gossip_with(&self, server: Server) {
         let Ok(peer) = self.get(server) else { return };
-        let asked = peer.own.gossip(context(), gossip(&self.admission.book, &self.raft));
+        let request = peer.internal.gossip(context(), gossip(&self.admission.address_book, &self.raft));
         // A former member is told the news, but not believed.
-        if let Ok(Ok(told)) = timeout(RESPONSE_TIMEOUT, asked).await
+        if let Ok(Ok(peer_gossip)) = timeout(RESPONSE_TIMEOUT, request).await
             && self.admission.is_peer(server)
         {
-            merge_gossip(&self.admission, told);
+            merge_gossip(&self.admission, peer_gossip);
         }
     }
 
     /// Spreads server addresses: to all servers at startup, then to one at a time.
     pub(crate) async fn gossip(self: Rc<Self>) {
         // Cannot fail, because this service holds the address book.
-        let _ = self.admission.book.watch().wait_for(|stage| *stage == Stage::Member).await;
+        let _ = self.admission.address_book.watch().wait_for(|stage| *stage == Stage::Member).await;
         self.gossip_to_all().await;
         loop {
             for server in self.gossip_targets() {
                 sleep(GOSSIP_INTERVAL).await;
                 self.gossip_with(server).await;
-                self.admission.book.update_removed(&self.raft);
+                self.admission.address_book.update_removed(&self.raft);
             }
         }
     }

@@ -36,37 +36,41 @@ pub(crate) struct PeerService {
 }
 
 impl PeerRpc for PeerService {
-    async fn piece(self, _: Context, of: Descriptor, offset: u64) -> Result<Vec<u8>, String> {
+    async fn piece(self, _: Context, descriptor: Descriptor, offset: u64) -> Result<Vec<u8>, String> {
         let snapshots = self.snapshots;
-        let reading = labrpc::system::run_blocking(move || snapshots.chunk(&of, offset, CHUNK_BYTES));
-        reading.await.and_then(|piece| piece).map_err(|error| error.to_string())
+        let read = labrpc::system::run_blocking(move || snapshots.chunk(&descriptor, offset, CHUNK_BYTES));
+        read.await.and_then(|chunk| chunk).map_err(|error| error.to_string())
     }
 
     async fn make(self, _: Context) {
         self.snapshot_requested.send_replace(true);
     }
 
-    async fn gossip(self, _: Context, told: Gossip) -> Gossip {
-        let book = &self.admission.book;
-        book.contacted.set(true);
-        merge_gossip(&self.admission, told);
-        book.update_removed(&self.raft);
-        gossip(book, &self.raft)
+    async fn gossip(self, _: Context, peer_gossip: Gossip) -> Gossip {
+        let address_book = &self.admission.address_book;
+        address_book.contacted.set(true);
+        merge_gossip(&self.admission, peer_gossip);
+        address_book.update_removed(&self.raft);
+        gossip(address_book, &self.raft)
     }
 }
 
 /// Returns what this server knows about the cluster.
-pub(crate) fn gossip(book: &AddressBook, raft: &Raft) -> Gossip {
-    Gossip { places: book.entries(), members: raft.members().all(), index: raft.state().commit_index }
+pub(crate) fn gossip(address_book: &AddressBook, raft: &Raft) -> Gossip {
+    Gossip {
+        addresses: address_book.entries(),
+        members: raft.members().all(),
+        index: raft.state().commit_index,
+    }
 }
 
 /// Merges what another server knows.
-pub(crate) fn merge_gossip(admission: &Admission, told: Gossip) {
+pub(crate) fn merge_gossip(admission: &Admission, peer_gossip: Gossip) {
     if admission.tls.is_some() {
-        admission.roster.report(told.index, told.members.clone());
+        admission.roster.report(peer_gossip.index, peer_gossip.members.clone());
     }
-    if let Err(why) = admission.book.merge_gossip(told) {
-        tracing::warn!("cannot store the servers' addresses: {why}");
+    if let Err(error) = admission.address_book.merge_gossip(peer_gossip) {
+        tracing::warn!("cannot store the servers' addresses: {error}");
     }
 }
 
@@ -83,23 +87,23 @@ mod tests {
     #[test]
     fn wire_format_matches_the_released_version() {
         let gossip = || {
-            let place = ServerAddresses { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
-            Gossip { places: [(Server(1), place)].into(), members: [Server(2)].into(), index: 3 }
+            let entry = ServerAddresses { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
+            Gossip { addresses: [(Server(1), entry)].into(), members: [Server(2)].into(), index: 3 }
         };
         let members = Some(Box::new(Membership::of([Server(6)])));
-        let of = Descriptor { index: 1, term: 2, length: 3, checksum: 4, members };
-        let asked = [
-            PeerRpcRequest::Piece { of, offset: 5 },
+        let descriptor = Descriptor { index: 1, term: 2, length: 3, checksum: 4, members };
+        let requests = [
+            PeerRpcRequest::Piece { of: descriptor, offset: 5 },
             PeerRpcRequest::Make {},
             PeerRpcRequest::Gossip { told: gossip() },
         ];
-        let answers = [
+        let responses = [
             PeerRpcResponse::Piece(Ok(vec![7])),
             PeerRpcResponse::Piece(Err("w".to_owned())),
             PeerRpcResponse::Make(()),
             PeerRpcResponse::Gossip(gossip()),
         ];
-        let bytes = asked.iter().map(labrpc::encode).chain(answers.iter().map(labrpc::encode));
+        let bytes = requests.iter().map(labrpc::encode).chain(responses.iter().map(labrpc::encode));
         let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let sent: Vec<String> = bytes.map(hex).collect();
         assert_eq!(

@@ -26,48 +26,49 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 impl Peers {
     /// Asks all peers, and then either rejoins the cluster or is excluded from it.
     pub(crate) async fn rejoin(self: Rc<Self>) {
-        let book = &self.admission.book;
-        while book.stage() == Stage::Checking {
-            let answers = self.ask_peers().await;
-            answers
-                .iter()
-                .filter_map(|(_, refusal)| refusal.as_ref())
-                .for_each(|refusal| book.handle_refusal(refusal));
-            let must_wait = |refusal: &Refusal| refusal.consequence == RefusalAction::AskAgain;
-            if answers.iter().any(|(_, refusal)| refusal.as_ref().is_some_and(must_wait)) {
+        let address_book = &self.admission.address_book;
+        while address_book.stage() == Stage::Checking {
+            let responses = self.ask_peers().await;
+            let mut refusals = responses.iter().filter_map(|(_, refusal)| refusal.as_ref());
+            refusals.clone().for_each(|refusal| address_book.handle_refusal(refusal));
+            if refusals.any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
                 sleep(RETRY_DELAY).await;
                 continue;
             }
-            if book.stage() != Stage::Checking {
+            if address_book.stage() != Stage::Checking {
                 return;
             }
-            book.start_returning();
+            address_book.start_returning();
             // The peers now record this start. If another instance of this server got there first, they refuse this
             // one.
-            let told = answers.into_iter().map(|(other, _)| self.gossip_with(other));
-            join_all(told).await;
-            if book.stage() == Stage::Returning {
-                book.become_member();
+            let exchanges = responses.into_iter().map(|(server, _)| self.gossip_with(server));
+            join_all(exchanges).await;
+            if address_book.stage() == Stage::Returning {
+                address_book.become_member();
             }
         }
     }
 
     /// Asks all peers whether this server may rejoin. Returns those that responded, each with its refusal, if any.
     async fn ask_peers(&self) -> Vec<(Server, Option<Refusal>)> {
-        let Admission { book, disks, .. } = &*self.admission;
-        let asked = self.members().map(async |(other, peer)| {
-            let addresses = book.addresses_of(other);
-            let connecting = addresses.iter().map(|address| Box::pin(system::connect(address)));
+        let Admission { address_book, disks, .. } = &*self.admission;
+        let requests = self.members().map(async |(server, peer)| {
+            let addresses = address_book.addresses_of(server);
+            let attempts = addresses.iter().map(|address| Box::pin(system::connect(address)));
             // A server that is down or runs an earlier version does not object.
             if addresses.is_empty()
-                || !matches!(timeout(CONNECT_TIMEOUT, select_ok(connecting)).await, Ok(Ok(_)))
+                || !matches!(timeout(CONNECT_TIMEOUT, select_ok(attempts)).await, Ok(Ok(_)))
             {
                 return None;
             }
-            let asked =
-                peer.control.may_return(context(), book.me(), disks.own.clone(), disks.history.clone());
-            Some((other, timeout(CHECK_TIMEOUT, asked).await.ok()?.ok()?.err()))
+            let request = peer.control.may_return(
+                context(),
+                address_book.me(),
+                disks.identity.clone(),
+                disks.history.clone(),
+            );
+            Some((server, timeout(CHECK_TIMEOUT, request).await.ok()?.ok()?.err()))
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(requests).await.into_iter().flatten().collect()
     }
 }

@@ -48,7 +48,8 @@ impl Admission {
     pub(crate) fn members(&self) -> BTreeSet<Server> {
         let Some(raft) = self.raft.get() else { return BTreeSet::new() };
         let state = raft.state();
-        let (commit_index, last_index) = (state.commit_index, state.last_index);
+        let commit_index = state.commit_index;
+        let last_index = state.last_index;
         self.roster.members(LocalView { members: raft.members().all(), commit_index, last_index })
     }
 
@@ -59,14 +60,14 @@ impl Admission {
             || self.raft.get().is_some_and(|raft| raft.state().leader_id == Some(server))
             || self.members().contains(&server)
             // The log does not say who the members are yet.
-            || (matches!(self.book.stage(), Stage::New | Stage::Joining) && self.book.knows(server))
+            || (matches!(self.address_book.stage(), Stage::New | Stage::Joining) && self.address_book.knows(server))
     }
 
     /// Whether an ID has ever been used. The settings may list servers that have not joined yet.
     pub(crate) fn is_used(&self, server: Server) -> bool {
-        self.book.initial_members.contains(&server)
+        self.address_book.initial_members.contains(&server)
             || self.disks.get(server).is_some()
-            || self.book.entry(server).is_some_and(|addresses| addresses.start > 0)
+            || self.address_book.entry(server).is_some_and(|addresses| addresses.start > 0)
     }
 
     /// Whether this certificate may add this server.
@@ -122,7 +123,7 @@ impl Admission {
     }
 
     /// Whether a certificate is this server's own.
-    pub(crate) fn is_own(&self, certificate: &PeerCertificate) -> bool {
+    pub(crate) fn is_own_certificate(&self, certificate: &PeerCertificate) -> bool {
         self.tls.as_ref().and_then(|tls| tls.key()) == Some(certificate.key())
     }
 
@@ -133,14 +134,15 @@ impl Admission {
     /// Whether a client's certificate is known to be a member's.
     pub(crate) fn is_known_member(&self, certificate: &PeerCertificate) -> bool {
         let key = Some(certificate.key());
-        self.is_own(certificate)
+        self.is_own_certificate(certificate)
             || self.members_named_in(certificate).any(|member| self.roster.key(member) == key)
     }
 
     /// Whether a client's certificate is a member's. Asks the member if the key is unknown.
     pub(crate) async fn is_member(&self, certificate: &PeerCertificate) -> bool {
         if !self.is_known_member(certificate) {
-            let others = self.members_named_in(certificate).filter(|member| *member != self.book.me());
+            let others =
+                self.members_named_in(certificate).filter(|member| *member != self.address_book.me());
             join_all(others.map(|member| self.learn_key(member))).await;
         }
         self.is_known_member(certificate)
@@ -159,7 +161,7 @@ impl Admission {
             let socket = labrpc::system::connect(&address).await.ok()?.0;
             PeerCertificate::of(tls.connect(socket, &server_name(server)).await.ok()?.get_ref().1)
         };
-        for address in self.book.addresses_of(server) {
+        for address in self.address_book.addresses_of(server) {
             if let Ok(Some(certificate)) = timeout(CONNECT_TIMEOUT, fetch(address)).await {
                 return Some(certificate);
             }

@@ -16,15 +16,15 @@ pub fn is_replica_entry(entry: &[u8]) -> bool {
 pub(crate) const EMPTY_ENTRY: [u8; 2] = [MARKER, 0];
 
 /// Encodes a request as a log entry: the marker byte, the length of the request ID in bytes, the ID, and the command.
-pub(crate) fn encode_entry(number: &RequestId, command: &[u8]) -> Vec<u8> {
-    let number = encode(number);
-    let length = u8::try_from(number.len()).expect("a request ID is shorter than 256 bytes");
-    [&[MARKER, length], &number[..], command].concat()
+pub(crate) fn encode_entry(id: &RequestId, command: &[u8]) -> Vec<u8> {
+    let id = encode(id);
+    let length = u8::try_from(id.len()).expect("a request ID is shorter than 256 bytes");
+    [&[MARKER, length], &id[..], command].concat()
 }
 
 /// Decodes an entry into the request ID and the command. Returns `None` if it was not written by a replica.
 pub(crate) fn decode_entry(entry: &[u8]) -> Option<(RequestId, &[u8])> {
     let [MARKER, length, rest @ ..] = entry else { return None };
-    let (number, command) = rest.split_at_checked(usize::from(*length))?;
-    Some((decode(number).ok()?, command))
+    let (id, command) = rest.split_at_checked(usize::from(*length))?;
+    Some((decode(id).ok()?, command))
 }

@@ -36,21 +36,21 @@ struct Executed {
 impl ExecutedRequests {
     /// Records a request as executed. Returns whether this is its first execution. Requests from an earlier run of a
     /// server are refused: no client is waiting for them, and they may already have been executed.
-    pub fn record_if_new(&mut self, number: &RequestId) -> bool {
-        let executed = self.0.entry(number.server).or_default();
-        if number.start < executed.start {
+    pub fn record_if_new(&mut self, id: &RequestId) -> bool {
+        let executed = self.0.entry(id.server).or_default();
+        if id.start < executed.start {
             return false;
         }
-        if number.start > executed.start {
-            *executed = Executed { start: number.start, ..Executed::default() };
+        if id.start > executed.start {
+            *executed = Executed { start: id.start, ..Executed::default() };
         }
-        if number.answered_below > executed.below {
-            executed.below = number.answered_below;
+        if id.answered_below > executed.below {
+            executed.below = id.answered_below;
             while executed.numbers.first().is_some_and(|first| *first < executed.below) {
                 executed.numbers.pop_first();
             }
         }
-        number.number >= executed.below && executed.numbers.insert(number.number)
+        id.number >= executed.below && executed.numbers.insert(id.number)
     }
 
     /// Returns the latest run of `server` that had a request executed, or 0 if there is none.

@@ -18,6 +18,7 @@ use labrpc::{End, Host, context, encode};
 use raft::core::{Role, Server, Term};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -53,12 +54,21 @@ impl<M: Machine> Clone for Leases<M> {
     }
 }
 
-struct Shared<M: Machine> {
+impl<M: Machine> Deref for Leases<M> {
+    type Target = Shared<M>;
+
+    fn deref(&self) -> &Shared<M> {
+        &self.0
+    }
+}
+
+/// What the clones of [`Leases`] share.
+pub struct Shared<M: Machine> {
     me: Server,
     host: Rc<dyn Host>,
     replica: Replica<M>,
-    others: RefCell<BTreeMap<Server, StoreEnd>>,
-    times: RefCell<Deadlines>,
+    others: BTreeMap<Server, StoreEnd>,
+    deadlines: RefCell<Deadlines>,
     /// The IDs that must not be granted now, because their expiry entries are about to be appended.
     reserved: Rc<RefCell<BTreeSet<LeaseId>>>,
 }
@@ -68,24 +78,24 @@ struct Shared<M: Machine> {
 struct Deadlines {
     /// The term in which these times were measured; 0 for none.
     term: Term,
-    ends: BTreeMap<LeaseId, Duration>,
+    by_lease: BTreeMap<LeaseId, Duration>,
     /// The same times in ascending order.
-    order: BTreeSet<(Duration, LeaseId)>,
+    by_time: BTreeSet<(Duration, LeaseId)>,
     /// The leases whose time is up. They can no longer be renewed.
     expiring: BTreeSet<LeaseId>,
 }
 
 impl Deadlines {
-    fn set(&mut self, lease: LeaseId, at: Duration) {
-        if let Some(before) = self.ends.insert(lease, at) {
-            self.order.remove(&(before, lease));
+    fn set(&mut self, lease: LeaseId, deadline: Duration) {
+        if let Some(previous) = self.by_lease.insert(lease, deadline) {
+            self.by_time.remove(&(previous, lease));
         }
-        self.order.insert((at, lease));
+        self.by_time.insert((deadline, lease));
     }
 
     fn remove(&mut self, lease: LeaseId) {
-        if let Some(before) = self.ends.remove(&lease) {
-            self.order.remove(&(before, lease));
+        if let Some(previous) = self.by_lease.remove(&lease) {
+            self.by_time.remove(&(previous, lease));
         }
     }
 }
@@ -98,7 +108,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         replica: Replica<M>,
         others: BTreeMap<Server, StoreEnd>,
     ) -> Self {
-        let (others, times) = (RefCell::new(others), RefCell::default());
+        let deadlines = RefCell::default();
         let reserved: Rc<RefCell<BTreeSet<LeaseId>>> = Rc::default();
         replica.set_delay_check({
             let reserved = reserved.clone();
@@ -108,34 +118,33 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                     && Entry::decode(command).granted_lease().is_some_and(|lease| reserved.contains(&lease))
             }
         });
-        let leases = Leases(Rc::new(Shared { me, host: host.clone(), replica, others, times, reserved }));
-        let measuring = leases.clone();
-        host.spawn(Box::pin(async move { measuring.track_expiry().await }));
+        let leases = Leases(Rc::new(Shared { me, host: host.clone(), replica, others, deadlines, reserved }));
+        let tracker = leases.clone();
+        host.spawn(Box::pin(async move { tracker.track_expiry().await }));
         leases
     }
 
     /// Returns a lease's TTL in seconds.
     fn granted_ttl(&self, lease: LeaseId) -> Option<i64> {
-        self.0.replica.with_log(|log| log.machine.as_mut().store.lease_ttl(lease))
+        self.replica.with_log(|log| log.machine.as_mut().store.lease_ttl(lease))
     }
 
     async fn track_expiry(&self) {
         loop {
-            self.0.host.sleep_until(self.0.host.now() + CHECK_INTERVAL).await;
-            let state = self.0.replica.raft().state();
+            self.host.sleep_until(self.host.now() + CHECK_INTERVAL).await;
+            let state = self.replica.raft().state();
             self.update_timers();
             if state.role != Role::Leader {
-                *self.0.times.borrow_mut() = Deadlines::default();
-            } else if self.0.times.borrow().term == state.term {
+                *self.deadlines.borrow_mut() = Deadlines::default();
+            } else if self.deadlines.borrow().term == state.term {
                 self.expire_due(state.term).await;
-            } else if self.0.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
+            } else if self.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
                 // At this point, this server has executed everything that earlier leaders committed.
-                let all: Vec<LeaseId> = self
-                    .0
+                let leases: Vec<LeaseId> = self
                     .replica
                     .with_log(|log| log.machine.as_mut().store.leases().map(|(id, _)| id).collect());
-                *self.0.times.borrow_mut() = Deadlines { term: state.term, ..Deadlines::default() };
-                for lease in all {
+                *self.deadlines.borrow_mut() = Deadlines { term: state.term, ..Deadlines::default() };
+                for lease in leases {
                     self.reset_ttl(lease);
                 }
             }
@@ -143,24 +152,24 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     }
 
     fn is_leader_in(&self, term: Term) -> bool {
-        self.0.replica.raft().get_state() == (term, true)
+        self.replica.raft().get_state() == (term, true)
     }
 
     /// Removes the timers of revoked leases, and starts those of new ones.
     fn update_timers(&self) {
-        for lease in self.0.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases)) {
-            self.0.times.borrow_mut().remove(lease);
-            self.0.times.borrow_mut().expiring.remove(&lease);
+        for lease in self.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases)) {
+            self.deadlines.borrow_mut().remove(lease);
+            self.deadlines.borrow_mut().expiring.remove(&lease);
             self.reset_ttl(lease);
         }
     }
 
     /// Resets a lease's TTL and returns it in seconds.
     fn reset_ttl(&self, lease: LeaseId) -> i64 {
-        let times = &mut *self.0.times.borrow_mut();
+        let deadlines = &mut *self.deadlines.borrow_mut();
         match self.granted_ttl(lease) {
-            Some(seconds) if !times.expiring.contains(&lease) => {
-                times.set(lease, self.0.host.now() + Duration::from_secs(seconds.unsigned_abs()));
+            Some(seconds) if !deadlines.expiring.contains(&lease) => {
+                deadlines.set(lease, self.host.now() + Duration::from_secs(seconds.unsigned_abs()));
                 seconds
             }
             _ => 0,
@@ -169,49 +178,49 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
 
     async fn expire_due(&self, term: Term) {
         let due: Vec<LeaseId> = {
-            let times = &mut *self.0.times.borrow_mut();
-            let now = self.0.host.now();
-            let due = times.order.iter().take_while(|(at, _)| *at <= now).take(MAX_BATCH);
+            let deadlines = &mut *self.deadlines.borrow_mut();
+            let now = self.host.now();
+            let due = deadlines.by_time.iter().take_while(|(deadline, _)| *deadline <= now).take(MAX_BATCH);
             let due: Vec<LeaseId> = due.map(|(_, lease)| *lease).collect();
-            due.iter().for_each(|lease| times.remove(*lease));
-            times.expiring.extend(&due);
+            due.iter().for_each(|lease| deadlines.remove(*lease));
+            deadlines.expiring.extend(&due);
             due
         };
         if due.is_empty() {
             return;
         }
-        self.0.reserved.borrow_mut().extend(&due);
+        self.reserved.borrow_mut().extend(&due);
         let still_expiring = || {
             self.update_timers();
             due.iter()
                 .copied()
-                .filter(|lease| self.0.times.borrow().expiring.contains(lease))
+                .filter(|lease| self.deadlines.borrow().expiring.contains(lease))
                 .collect::<Vec<_>>()
         };
-        let end = self.0.host.now() + EXPIRY_TIMEOUT;
+        let deadline = self.host.now() + EXPIRY_TIMEOUT;
         // A revocation and a new grant may be on their way into the log.
-        let flushed = select(Box::pin(self.0.replica.flush()), self.0.host.sleep_until(end)).await;
+        let flushed = select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
         if let Either::Left((Ok(()), _)) = flushed {
             let expire =
-                async |lease| self.0.replica.execute(&encode(&Entry::Ended { lease, term }), end).await;
+                async |lease| self.replica.execute(&encode(&Entry::Ended { lease, term }), deadline).await;
             join_all(still_expiring().into_iter().map(expire)).await;
         }
-        self.0.reserved.borrow_mut().clear();
+        self.reserved.borrow_mut().clear();
         // These entries may still be committed, so their leases cannot be renewed. Try again at the next check.
         for lease in still_expiring() {
-            self.0.times.borrow_mut().set(lease, self.0.host.now());
+            self.deadlines.borrow_mut().set(lease, self.host.now());
         }
     }
 
-    /// Renews leases. `end` is the deadline on the host's clock. Returns each lease's TTL in seconds, counted from this
+    /// Renews leases. `deadline` is a time on the host's clock. Returns each lease's TTL in seconds, counted from this
     /// call; 0 if the lease has expired.
     ///
     /// # Errors
     /// Returns an error if no leader confirmed the renewal in time.
-    pub async fn renew(&self, leases: Vec<LeaseId>, end: Duration) -> Result<Vec<i64>, RequestError> {
-        self.ask_leader(end, async |leader| match leader {
+    pub async fn renew(&self, leases: Vec<LeaseId>, deadline: Duration) -> Result<Vec<i64>, RequestError> {
+        self.ask_leader(deadline, async |leader| match leader {
             None => self.renew_as_leader(&leases).await,
-            Some(end) => StoreRpcClient::from(end)
+            Some(deadline) => StoreRpcClient::from(deadline)
                 .renew(context(), leases.clone())
                 .await
                 .unwrap_or(Err(NotAccepted::Unknown)),
@@ -223,10 +232,14 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     ///
     /// # Errors
     /// Returns an error if no leader responded in time.
-    pub async fn remaining(&self, lease: LeaseId, end: Duration) -> Result<Option<(i64, i64)>, RequestError> {
-        self.ask_leader(end, async |leader| match leader {
+    pub async fn remaining(
+        &self,
+        lease: LeaseId,
+        deadline: Duration,
+    ) -> Result<Option<(i64, i64)>, RequestError> {
+        self.ask_leader(deadline, async |leader| match leader {
             None => self.remaining_as_leader(lease).await,
-            Some(end) => StoreRpcClient::from(end)
+            Some(deadline) => StoreRpcClient::from(deadline)
                 .remaining(context(), lease)
                 .await
                 .unwrap_or(Err(NotAccepted::Unknown)),
@@ -236,25 +249,26 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
 
     async fn ask_leader<T>(
         &self,
-        end: Duration,
+        deadline: Duration,
         ask: impl AsyncFn(Option<StoreEnd>) -> Result<T, NotAccepted>,
     ) -> Result<T, RequestError> {
-        let Shared { me, host, replica, others, .. } = &*self.0;
-        let asked = async {
+        let Shared { me, host, replica, others, .. } = &**self;
+        let attempts = async {
             loop {
                 let leader = replica.raft().state().leader_id;
-                let remote = leader.and_then(|leader| others.borrow().get(&leader).cloned());
+                let remote = leader.and_then(|leader| others.get(&leader).cloned());
                 let can_ask = leader == Some(*me) || remote.is_some();
                 let moved = pin!(replica.raft().moved());
-                let given_up = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
-                if can_ask && let Either::Left((Ok(answer), _)) = select(pin!(ask(remote)), given_up).await {
+                let interrupted = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
+                if can_ask && let Either::Left((Ok(answer), _)) = select(pin!(ask(remote)), interrupted).await
+                {
                     return answer;
                 }
-                let soon = host.sleep_until(host.now() + CHECK_INTERVAL / 4);
-                select(pin!(replica.raft().moved()), soon).await;
+                let retry_timer = host.sleep_until(host.now() + CHECK_INTERVAL / 4);
+                select(pin!(replica.raft().moved()), retry_timer).await;
             }
         };
-        match select(pin!(asked), host.sleep_until(end)).await {
+        match select(pin!(attempts), host.sleep_until(deadline)).await {
             Either::Left((answer, _)) => Ok(answer),
             Either::Right(_) => Err(RequestError::NoLeader),
         }
@@ -263,11 +277,11 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     /// Checks that a quorum confirms this server as the leader after this call begins, and that the server is already
     /// tracking the leases.
     async fn confirm_leadership(&self) -> Result<(), NotAccepted> {
-        self.0.replica.confirm().await?;
-        let (term, leads) = self.0.replica.raft().get_state();
+        self.replica.confirm().await?;
+        let (term, is_leader) = self.replica.raft().get_state();
         self.update_timers();
         // A newly elected leader may not be tracking the leases yet.
-        if leads && self.0.times.borrow().term == term { Ok(()) } else { Err(NotAccepted::NotLeader) }
+        if is_leader && self.deadlines.borrow().term == term { Ok(()) } else { Err(NotAccepted::NotLeader) }
     }
 
     async fn renew_as_leader(&self, leases: &[LeaseId]) -> Result<Vec<i64>, NotAccepted> {
@@ -277,11 +291,13 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
 
     async fn remaining_as_leader(&self, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
         self.confirm_leadership().await?;
-        let times = self.0.times.borrow();
-        let left =
-            times.ends.get(&lease).map(|at| at.saturating_sub(self.0.host.now()).as_secs_f64().ceil() as i64);
+        let deadlines = self.deadlines.borrow();
+        let remaining = deadlines
+            .by_lease
+            .get(&lease)
+            .map(|deadline| deadline.saturating_sub(self.host.now()).as_secs_f64().ceil() as i64);
         // An expiring lease has no timer.
-        Ok(self.granted_ttl(lease).map(|granted| (left.unwrap_or(0), granted)))
+        Ok(self.granted_ttl(lease).map(|granted| (remaining.unwrap_or(0), granted)))
     }
 }
 

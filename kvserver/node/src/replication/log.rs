@@ -62,20 +62,20 @@ impl<M: Machine> Log<M> {
     /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
     pub(crate) fn execute(&mut self, entry: LogEntry<'_>) -> Option<(RequestId, Execution<M::Answer>)> {
         self.applied = (entry.index, entry.term);
-        let Some((number, command)) = decode_entry(entry.bytes) else {
+        let Some((id, command)) = decode_entry(entry.bytes) else {
             self.machine.skip(entry);
             return None;
         };
-        if self.executed.record_if_new(&number) {
-            return Some((number, Execution::Executed(self.machine.execute(entry, command))));
+        if self.executed.record_if_new(&id) {
+            return Some((id, Execution::Executed(self.machine.execute(entry, command))));
         }
         self.machine.skip(entry);
-        let executed = if self.executed.last_start(number.server) > number.start {
+        let execution = if self.executed.last_start(id.server) > id.start {
             Execution::Outdated
         } else {
             Execution::Duplicate
         };
-        Some((number, executed))
+        Some((id, execution))
     }
 }
 

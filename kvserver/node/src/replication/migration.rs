@@ -16,6 +16,7 @@ use kv_store::{Bytes, Revision, Store};
 use labrpc::decode;
 use raftlab_types::{KvCall, Op};
 use std::collections::BTreeMap;
+use std::io;
 
 /// Identifies the migration entry; follows the first byte common to all replica entries. Older servers cannot decode
 /// the entry, so they skip it.
@@ -46,8 +47,9 @@ impl StoreMachine {
     ///
     /// # Errors
     /// Returns an error if the snapshot has a different format.
-    pub fn migrate(snapshot: &[u8], revision: Revision) -> Result<StoreMachine, String> {
-        let (keys, sessions) = decode::<(BTreeMap<Bytes, Bytes>, Sessions)>(snapshot)?;
+    pub fn migrate(snapshot: &[u8], revision: Revision) -> io::Result<StoreMachine> {
+        let (keys, sessions) =
+            decode::<(BTreeMap<Bytes, Bytes>, Sessions)>(snapshot).map_err(io::Error::other)?;
         let store = Store::from_pairs(keys.into_iter(), revision);
         Ok(StoreMachine { store, sessions, ..StoreMachine::default() })
     }

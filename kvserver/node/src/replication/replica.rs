@@ -28,6 +28,7 @@ use serde_bytes::ByteBuf;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::ops::Deref;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -50,11 +51,20 @@ impl<M: Machine> Clone for Replica<M> {
     }
 }
 
-struct Shared<M: Machine> {
+impl<M: Machine> Deref for Replica<M> {
+    type Target = Shared<M>;
+
+    fn deref(&self) -> &Shared<M> {
+        &self.0
+    }
+}
+
+/// What the clones of a [`Replica`] share.
+pub struct Shared<M: Machine> {
     me: Server,
     host: Rc<dyn Host>,
     /// The connections to the other servers.
-    others: RefCell<BTreeMap<Server, ReplicaEnd>>,
+    others: BTreeMap<Server, ReplicaEnd>,
     /// Set when the server starts. Raft may deliver entries before that.
     raft: OnceCell<Raft>,
     state: RefCell<State<M>>,
@@ -105,15 +115,15 @@ impl<M: Machine> State<M> {
     fn deliver(&mut self, me: Server, delivery: Delivery) {
         match delivery {
             Delivery::Command { index, term, command } => {
-                let Some((number, executed)) = self.log.execute(LogEntry { index, term, bytes: &command })
+                let Some((id, execution)) = self.log.execute(LogEntry { index, term, bytes: &command })
                 else {
                     return;
                 };
-                if (number.server, number.start) != (me.0, self.start) {
+                if (id.server, id.start) != (me.0, self.start) {
                     return;
                 }
-                match executed {
-                    Execution::Executed(answer) => self.complete(number.number, Outcome::Answer(answer)),
+                match execution {
+                    Execution::Executed(answer) => self.complete(id.number, Outcome::Answer(answer)),
                     Execution::Duplicate => {}
                     Execution::Outdated => self.start_new_run(me, || Outcome::Outdated),
                 }
@@ -128,8 +138,8 @@ impl<M: Machine> State<M> {
                     return self.start_new_run(me, || Outcome::LOST);
                 }
                 let is_current = last_start == self.start;
-                let lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
-                let numbers: Vec<u64> = self.waiting.keys().copied().filter(lost).collect();
+                let is_lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
+                let numbers: Vec<u64> = self.waiting.keys().copied().filter(is_lost).collect();
                 numbers.into_iter().for_each(|number| self.complete(number, Outcome::LOST));
             }
         }
@@ -174,12 +184,12 @@ impl<M: Machine> Replica<M> {
             last_number: 0,
             waiting: BTreeMap::new(),
         };
-        let (reads, arrived) = mpsc::unbounded_channel();
-        let (proposals, queued) = mpsc::unbounded_channel();
+        let (reads, read_receiver) = mpsc::unbounded_channel();
+        let (proposals, proposal_receiver) = mpsc::unbounded_channel();
         let replica = Replica(Rc::new(Shared {
             me,
             host,
-            others: RefCell::new(others),
+            others,
             raft: OnceCell::new(),
             state: RefCell::new(state),
             executed: Notify::new(),
@@ -191,40 +201,40 @@ impl<M: Machine> Replica<M> {
             confirmed_term: Cell::new(None),
             is_older: OnceCell::new(),
         }));
-        let deliver_to = replica.clone();
+        let receiver = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
-            deliver_to.0.state.borrow_mut().deliver(me, delivery);
-            deliver_to.0.executed.notify_waiters();
+            receiver.state.borrow_mut().deliver(me, delivery);
+            receiver.executed.notify_waiters();
         }))?;
         // Cannot fail: nothing else sets it.
-        let _ = replica.0.raft.set(raft);
-        replica.0.host.spawn(Box::pin(replica.clone().confirm_reads(arrived)));
-        replica.start_proposing(queued);
+        let _ = replica.raft.set(raft);
+        replica.host.spawn(Box::pin(replica.clone().confirm_reads(read_receiver)));
+        replica.start_proposing(proposal_receiver);
         Ok(replica)
     }
 
     /// The Raft server that replicates the log.
     pub fn raft(&self) -> &Raft {
-        self.0.raft.get().expect("Raft is set before the server handles requests")
+        self.raft.get().expect("Raft is set before the server handles requests")
     }
 
     /// Sets the function that decides whether this server, as the leader, has disk space for a command. Only the first
     /// call has an effect.
     pub fn set_space_check(&self, has_space: impl Fn(&[u8]) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.0.has_space.set(Box::new(has_space));
+        let _ = self.has_space.set(Box::new(has_space));
     }
 
     /// Sets the function that decides whether this server, as the leader, turns a command away for now. Its sender then
     /// retries. Only the first call has an effect.
     pub(crate) fn set_delay_check(&self, must_wait: impl Fn(&[u8]) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.0.must_wait.set(Box::new(must_wait));
+        let _ = self.must_wait.set(Box::new(must_wait));
     }
 
     /// Confirms reads through log entries from now on.
     pub fn confirm_by_entries(&self) {
-        self.0.confirms_by_entries.set(true);
+        self.confirms_by_entries.set(true);
     }
 
     /// Confirms that this server is the leader. On success, it has executed everything that was committed before this
@@ -233,11 +243,11 @@ impl<M: Machine> Replica<M> {
     /// # Errors
     /// Returns an error if the server is not the leader, or if a quorum does not respond.
     pub async fn confirm(&self) -> Result<(), NotAccepted> {
-        if !self.0.confirms_by_entries.get() {
+        if !self.confirms_by_entries.get() {
             let term = self.raft().state().term;
             self.raft().read().await.map_err(not_accepted)?;
             if self.raft().get_state() == (term, true) {
-                self.0.confirmed_term.set(Some(term));
+                self.confirmed_term.set(Some(term));
             }
             return Ok(());
         }
@@ -259,35 +269,30 @@ impl<M: Machine> Replica<M> {
     /// received one of the newer calls. Only the first call has an effect.
     pub fn set_version_check(&self, is_older: impl Fn(Server) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.0.is_older.set(Box::new(is_older));
+        let _ = self.is_older.set(Box::new(is_older));
     }
 
     fn leader_has_new_calls(&self) -> bool {
-        let check = self.0.is_older.get().zip(self.raft().state().leader_id);
+        let check = self.is_older.get().zip(self.raft().state().leader_id);
         check.is_none_or(|(is_older, leader)| !is_older(leader))
-    }
-
-    /// Adds or replaces the connection to another server.
-    pub fn connect(&self, server: Server, end: ReplicaEnd) {
-        self.0.others.borrow_mut().insert(server, end);
     }
 
     /// Calls `f` with the current state of the machine.
     pub fn with_machine<T>(&self, f: impl FnOnce(&M) -> T) -> T {
-        f(&self.0.state.borrow().log.machine)
+        f(&self.state.borrow().log.machine)
     }
 
     /// Calls `f` with the machine and its position in the log.
     pub fn with_log<T>(&self, f: impl FnOnce(&mut Log<M>) -> T) -> T {
-        f(&mut self.0.state.borrow_mut().log)
+        f(&mut self.state.borrow_mut().log)
     }
 
     /// Completes the next time this server executes entries.
     pub fn executed(&self) -> impl Future<Output = ()> + '_ {
-        self.0.executed.notified()
+        self.executed.notified()
     }
 
-    /// Executes a command. Gives up when the host's clock reaches `end`, or at `accept_by` if no leader has accepted
+    /// Executes a command. Gives up when the host's clock reaches `deadline`, or at `accept_by` if no leader has accepted
     /// the command by then.
     ///
     /// # Errors
@@ -296,23 +301,23 @@ impl<M: Machine> Replica<M> {
         &self,
         command: &[u8],
         accept_by: Duration,
-        end: Duration,
+        deadline: Duration,
     ) -> Result<M::Answer, RequestError> {
         loop {
-            match self.submit(command, accept_by.min(end), end).await {
+            match self.submit(command, accept_by.min(deadline), deadline).await {
                 Outcome::Answer(answer) => return Ok(answer),
-                Outcome::Failed(why) => return Err(why),
+                Outcome::Failed(error) => return Err(error),
                 Outcome::Outdated => {}
             }
         }
     }
 
-    /// Executes a command. `end` is the deadline on the host's clock.
+    /// Executes a command. `deadline` is a time on the host's clock.
     ///
     /// # Errors
     /// Returns an error if no leader accepted the command, or the outcome is unknown.
-    pub async fn execute(&self, command: &[u8], end: Duration) -> Result<M::Answer, RequestError> {
-        self.execute_until(command, end, end).await
+    pub async fn execute(&self, command: &[u8], deadline: Duration) -> Result<M::Answer, RequestError> {
+        self.execute_until(command, deadline, deadline).await
     }
 
     async fn wait_for_term_end(&self, term: Term) {
@@ -330,7 +335,7 @@ impl<M: Machine> Replica<M> {
         &self,
         call: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<T, NotAccepted> {
-        match select(pin!(call), self.0.host.sleep_until(self.0.host.now() + RESPONSE_TIMEOUT)).await {
+        match select(pin!(call), self.host.sleep_until(self.host.now() + RESPONSE_TIMEOUT)).await {
             Either::Left((Ok(answer), _)) => Ok(answer),
             _ => Err(NotAccepted::Unknown),
         }
@@ -339,10 +344,12 @@ impl<M: Machine> Replica<M> {
     /// Returns the connection to the leader, or `None` if this server is the leader.
     fn leader(&self) -> Result<Option<ReplicaRpcClient<ReplicaEnd>>, NotAccepted> {
         match self.raft().state().leader_id {
-            Some(leader) if leader == self.0.me => Ok(None),
+            Some(leader) if leader == self.me => Ok(None),
             Some(leader) => {
-                let end = self.0.others.borrow().get(&leader).cloned();
-                end.map(|end| Some(ReplicaRpcClient::from(end))).ok_or(NotAccepted::NotLeader)
+                let connection = self.others.get(&leader).cloned();
+                connection
+                    .map(|connection| Some(ReplicaRpcClient::from(connection)))
+                    .ok_or(NotAccepted::NotLeader)
             }
             None => Err(NotAccepted::NotLeader),
         }
@@ -353,16 +360,16 @@ impl<M: Machine> Replica<M> {
             let executed = self.executed();
             // A snapshot may end with one of Raft's internal entries. All that other servers learn about such an entry
             // is that it is committed.
-            if self.0.state.borrow().log.applied.0.max(self.raft().state().commit_index) >= index {
+            if self.state.borrow().log.applied.0.max(self.raft().state().commit_index) >= index {
                 return;
             }
-            select(pin!(executed), self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY)).await;
+            select(pin!(executed), self.host.sleep_until(self.host.now() + RETRY_DELAY)).await;
         }
     }
 }
 
-fn not_accepted(why: ProposeError) -> NotAccepted {
-    match why {
+fn not_accepted(error: ProposeError) -> NotAccepted {
+    match error {
         ProposeError::NotLeader(_) => NotAccepted::NotLeader,
         ProposeError::Gone => NotAccepted::Unknown,
     }
@@ -384,15 +391,15 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
 
     async fn read_in_term(self, context: Context, term: Term) -> Result<Index, NotAccepted> {
         match incoming().and_then(|incoming| incoming.from.server()) {
-            Some(follower) if self.is_confirmed_by(follower, term) => Ok(self.0.state.borrow().log.applied.0),
+            Some(follower) if self.is_confirmed_by(follower, term) => Ok(self.state.borrow().log.applied.0),
             _ => self.read(context).await,
         }
     }
 
     async fn read(self, _: Context) -> Result<Index, NotAccepted> {
-        let late = self.0.host.sleep_until(self.0.host.now() + RESPONSE_TIMEOUT);
-        match select(pin!(self.confirm()), late).await {
-            Either::Left((confirmed, _)) => confirmed.map(|()| self.0.state.borrow().log.applied.0),
+        let timeout = self.host.sleep_until(self.host.now() + RESPONSE_TIMEOUT);
+        match select(pin!(self.confirm()), timeout).await {
+            Either::Left((confirmed, _)) => confirmed.map(|()| self.state.borrow().log.applied.0),
             // The caller has stopped waiting.
             Either::Right(_) => Err(NotAccepted::Unknown),
         }

@@ -74,21 +74,21 @@ impl StoreMachine {
             return KvOutcome::Failed {};
         }
         // Finding the key is most of the cost, so it is skipped if the value does not matter.
-        let held = (access_for(call) == Access::ReadWrite).then(|| self.store.value(&key));
-        let held = held.flatten().cloned().unwrap_or_default();
+        let current = (access_for(call) == Access::ReadWrite).then(|| self.store.value(&key));
+        let current = current.flatten().cloned().unwrap_or_default();
         let (value, outcome) = match call {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },
             KvCall::Put { value, .. } => (value.into(), KvOutcome::Done {}),
             KvCall::Append { value, .. }
-                if key.len() + held.len() + value.len() > MAX_VALUE_BYTES && !held.is_empty() =>
+                if key.len() + current.len() + value.len() > MAX_VALUE_BYTES && !current.is_empty() =>
             {
                 return KvOutcome::Swapped { swapped: false };
             }
             KvCall::Append { value, .. } => {
-                (Bytes::from([&*held, value.as_bytes()].concat()), KvOutcome::Done {})
+                (Bytes::from([&*current, value.as_bytes()].concat()), KvOutcome::Done {})
             }
             KvCall::Delete { .. } => (Bytes::default(), KvOutcome::Done {}),
-            KvCall::Cas { from, .. } if *held != *from.as_bytes() => {
+            KvCall::Cas { from, .. } if *current != *from.as_bytes() => {
                 return KvOutcome::Swapped { swapped: false };
             }
             KvCall::Cas { to, .. } => (to.into(), KvOutcome::Swapped { swapped: true }),

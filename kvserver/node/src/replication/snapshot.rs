@@ -81,8 +81,8 @@ impl SnapshotParts {
             return Ok(Some(Part(Some(Content::Auth(auth, std::mem::take(&mut self.user_sessions))))));
         }
         match self.snapshot.next(&machine.store, PART_BYTES) {
-            Next::Part(kept) => Ok(Some(Part(Some(Content::Keys(kept))))),
-            Next::Soon => Ok(Some(Part(None))),
+            Next::Part(keys) => Ok(Some(Part(Some(Content::Keys(keys))))),
+            Next::Pending => Ok(Some(Part(None))),
             Next::End => Ok(None),
             Next::Replaced => Err(io::Error::other("the store was replaced during the snapshot")),
         }
@@ -105,16 +105,16 @@ impl Part {
     }
 
     /// Reads the next part; `None` at the end.
-    fn read(from: &mut impl Read) -> io::Result<Option<Content>> {
+    fn read(reader: &mut impl Read) -> io::Result<Option<Content>> {
         let mut length = [0; 8];
         // The stream may end only between two parts.
-        if from.read(&mut length[..1])? == 0 {
+        if reader.read(&mut length[..1])? == 0 {
             return Ok(None);
         }
-        from.read_exact(&mut length[1..])?;
+        reader.read_exact(&mut length[1..])?;
         let mut bytes = Vec::new();
         let length = u64::from_le_bytes(length);
-        if from.take(length).read_to_end(&mut bytes)? as u64 != length {
+        if reader.take(length).read_to_end(&mut bytes)? as u64 != length {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot is truncated"));
         }
         decode(&bytes).map(Some).map_err(io::Error::other)
@@ -136,8 +136,8 @@ impl Log<StoreMachine> {
 /// # Errors
 /// Returns an error if writing to `out` fails.
 pub fn save(log: &mut Log<StoreMachine>, out: &mut (impl Write + ?Sized)) -> io::Result<()> {
-    let mut saving = SnapshotParts::begin(log);
-    while let Some(part) = saving.next(&log.machine)? {
+    let mut parts = SnapshotParts::begin(log);
+    while let Some(part) = parts.next(&log.machine)? {
         part.write(out)?;
     }
     Ok(())
@@ -147,28 +147,28 @@ pub fn save(log: &mut Log<StoreMachine>, out: &mut (impl Write + ?Sized)) -> io:
 ///
 /// # Errors
 /// Returns an error if reading fails or the snapshot is invalid.
-pub fn load(mut from: impl Read) -> io::Result<Log<StoreMachine>> {
-    let none = || io::Error::other("not a store snapshot");
+pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
+    let not_a_store = || io::Error::other("not a store snapshot");
     let mut first_bytes = [0; MAGIC.len()];
-    from.read_exact(&mut first_bytes).map_err(|_| none())?;
-    let first = if is_store_snapshot(&first_bytes) { Part::read(&mut from)? } else { None };
-    let Some(Content::Head(once, sessions, head)) = first else { return Err(none()) };
-    let mut restoring = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
+    reader.read_exact(&mut first_bytes).map_err(|_| not_a_store())?;
+    let first = if is_store_snapshot(&first_bytes) { Part::read(&mut reader)? } else { None };
+    let Some(Content::Head(executed, sessions, head)) = first else { return Err(not_a_store()) };
+    let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     let mut user_sessions = BTreeMap::new();
-    while let Some(part) = Part::read(&mut from)? {
+    while let Some(part) = Part::read(&mut reader)? {
         match part {
-            Content::Keys(kept) => restoring.add(kept),
-            Content::Metadata(metadata) => restoring.set_metadata(metadata),
+            Content::Keys(keys) => builder.add(keys),
+            Content::Metadata(metadata) => builder.set_metadata(metadata),
             Content::Auth(auth, sessions) => {
-                restoring.set_auth(auth);
+                builder.set_auth(auth);
                 user_sessions = sessions;
             }
             Content::Head(..) => {}
         }
     }
     let machine =
-        StoreMachine { store: restoring.finish(), sessions, user_sessions, ..StoreMachine::default() };
-    Ok(Log { machine, executed: once, applied: (0, 0) })
+        StoreMachine { store: builder.finish(), sessions, user_sessions, ..StoreMachine::default() };
+    Ok(Log { machine, executed, applied: (0, 0) })
 }
 
 impl Machine for StoreMachine {

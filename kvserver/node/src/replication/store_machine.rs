@@ -118,12 +118,12 @@ impl StoreMachine {
         match entry {
             Entry::As(caller, request) => self.execute_as(&caller, term, *request),
             Entry::Asked(command) => {
-                let allowed = self.store.authorize(caller, Requirement::Command(&command));
+                let authorization = self.store.authorize(caller, Requirement::Command(&command));
                 EntryResult::Store(
-                    allowed.map_err(Refusal::from).and_then(|()| self.execute_command(&command)),
+                    authorization.map_err(Refusal::from).and_then(|()| self.execute_command(&command)),
                 )
             }
-            Entry::Ended { lease, term: measured } if measured == term => {
+            Entry::Ended { lease, term: timer_term } if timer_term == term => {
                 EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
             }
             Entry::Ended { .. } => EntryResult::Store(Err(Refusal::NoLease)),

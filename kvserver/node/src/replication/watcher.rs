@@ -45,7 +45,7 @@ impl Watcher {
                 // This server may be behind the one that delivered the previous events.
                 self.next = self.next.max(last + 1);
             }
-            Some(Ok(at)) => (self.next, self.notification) = (at.max(self.next), None),
+            Some(Ok(revision)) => (self.next, self.notification) = (revision.max(self.next), None),
             Some(Err(TryRecvError::Closed)) | None => self.notification = None,
         }
         self.next
@@ -60,10 +60,10 @@ impl Watcher {
         M: Machine + AsMut<StoreMachine>,
     {
         loop {
-            if let Some(waits) = &mut self.notification {
+            if let Some(notification) = &mut self.notification {
                 // None of these keys changed before the revision in the notification. The channel closes without a
                 // notification when the whole store is replaced.
-                self.next = waits.await.map_or(self.next, |at| at.max(self.next));
+                self.next = notification.await.map_or(self.next, |revision| revision.max(self.next));
                 self.notification = None;
             }
             let events = replica.with_log(|log| {

@@ -17,13 +17,13 @@ const MAX_PART_BYTES: usize = 1 << 20;
 const MAX_BACKUPS: usize = 4;
 
 struct Backup {
-    saving: SnapshotParts,
+    parts: SnapshotParts,
     revision: Revision,
     /// The number of parts sent.
     parts_sent: u64,
     /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a part.
     rest: Vec<u8>,
-    asked: Instant,
+    last_request: Instant,
 }
 
 /// The backups in progress.
@@ -32,49 +32,53 @@ pub(crate) struct Backups(RefCell<BTreeMap<u64, Backup>>);
 
 impl Backups {
     /// Starts a backup of the current state.
-    pub(crate) fn begin(&self, store: &StoreServer, number: u64) -> Result<(), NodeError> {
+    pub(crate) fn begin(&self, store: &StoreServer, id: u64) -> Result<(), NodeError> {
         self.remove_abandoned();
-        let mut all = self.0.borrow_mut();
-        if all.len() >= MAX_BACKUPS {
+        let mut backups = self.0.borrow_mut();
+        if backups.len() >= MAX_BACKUPS {
             return Err(NodeError::Busy);
         }
-        let saving = store.replica.with_log(SnapshotParts::begin).without_token_key();
-        let revision = store.replica.with_machine(|machine| machine.store.store.revision());
-        all.insert(
-            number,
-            Backup { saving, revision, parts_sent: 0, rest: Vec::new(), asked: Instant::now() },
+        let parts = store.replica.with_log(SnapshotParts::begin).without_token_key();
+        let revision = store.with_store(kv_store::Store::revision);
+        backups.insert(
+            id,
+            Backup { parts, revision, parts_sent: 0, rest: Vec::new(), last_request: Instant::now() },
         );
         Ok(())
     }
 
     /// Removes abandoned backups.
     pub(crate) fn remove_abandoned(&self) {
-        self.0.borrow_mut().retain(|_, backup| backup.asked.elapsed() < IDLE_TIMEOUT);
+        self.0.borrow_mut().retain(|_, backup| backup.last_request.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Returns the next part, given that the client has received `had` parts, or `None` at the end. If a response was
+    /// Returns the next part, given that the client has `parts_received` parts, or `None` at the end. If a response was
     /// lost, the backup cannot be resumed.
     pub(crate) fn next(
         &self,
         store: &StoreServer,
-        number: u64,
-        had: u64,
+        id: u64,
+        parts_received: u64,
     ) -> Result<Option<BackupPart>, NodeError> {
-        let mut all = self.0.borrow_mut();
-        let again = || NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned());
-        let backup = all.get_mut(&number).filter(|backup| backup.parts_sent == had).ok_or_else(again)?;
-        (backup.parts_sent, backup.asked) = (had + 1, Instant::now());
+        let mut backups = self.0.borrow_mut();
+        let cannot_resume =
+            || NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned());
+        let backup = backups
+            .get_mut(&id)
+            .filter(|backup| backup.parts_sent == parts_received)
+            .ok_or_else(cannot_resume)?;
+        (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
         if backup.rest.is_empty() {
-            match store.replica.with_machine(|machine| backup.saving.next(&machine.store)) {
+            match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
                 Ok(Some(part)) => part.write(&mut backup.rest).expect("writing to memory does not fail"),
-                ended => {
-                    all.remove(&number);
-                    return ended.map(|_| None).map_err(|_| again());
+                result => {
+                    backups.remove(&id);
+                    return result.map(|_| None).map_err(|_| cannot_resume());
                 }
             }
         }
         let rest = backup.rest.split_off(backup.rest.len().min(MAX_PART_BYTES));
         let bytes = std::mem::replace(&mut backup.rest, rest);
-        Ok(Some(BackupPart { number, revision: backup.revision, bytes }))
+        Ok(Some(BackupPart { number: id, revision: backup.revision, bytes }))
     }
 }

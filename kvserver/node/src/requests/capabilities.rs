@@ -16,23 +16,24 @@ use tokio::time::timeout;
 impl Router {
     /// Rejects a command if any member might not support it.
     pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
-        let needs = command.needs();
+        let required = command.needs();
         // What the cluster has already executed must keep working while a server is down.
-        if needs <= self.store()?.replica.with_machine(|machine| machine.store.store.proven_kinds()) {
+        if required <= self.store()?.with_store(kv_store::Store::proven_kinds) {
             return Ok(());
         }
         let known = &self.known_commands;
-        let knows = |server: &Server| known.borrow().get(server).is_some_and(|kinds| *kinds >= needs);
+        let is_supported =
+            |server: &Server| known.borrow().get(server).is_some_and(|kinds| *kinds >= required);
         let members = self.engine.raft().members().all();
         let others = || members.iter().copied().filter(|member| *member != self.peers.me);
-        join_all(others().filter(|member| !knows(member)).map(async |member| {
+        join_all(others().filter(|member| !is_supported(member)).map(async |member| {
             let Ok(peer) = self.peers.get(member) else { return };
             if let Ok(Ok(kinds)) = timeout(RESPONSE_TIMEOUT, peer.node.known_commands(context())).await {
                 known.borrow_mut().insert(member, kinds);
             }
         }))
         .await;
-        let unknown: Vec<Server> = others().filter(|member| !knows(member)).collect();
+        let unknown: Vec<Server> = others().filter(|member| !is_supported(member)).collect();
         if unknown.is_empty() {
             return Ok(());
         }

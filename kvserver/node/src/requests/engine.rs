@@ -68,10 +68,15 @@ impl Engine {
     }
 
     /// Refuses a request without processing it.
-    pub(crate) fn refuse(&self, request: &Request, forwarded_by: Option<Server>, why: Refusal) -> Response {
+    pub(crate) fn refuse(
+        &self,
+        request: &Request,
+        forwarded_by: Option<Server>,
+        reason: Refusal,
+    ) -> Response {
         match &self.backend {
-            Backend::Store(server) => server.refuse(request, forwarded_by, why),
-            Backend::Lab(server) => server.refuse(request, forwarded_by, why),
+            Backend::Store(server) => server.refuse(request, forwarded_by, reason),
+            Backend::Lab(server) => server.refuse(request, forwarded_by, reason),
         }
     }
 
@@ -99,20 +104,22 @@ impl Engine {
         request: &Request,
         operation: impl Future<Output = Option<Result<KvOutcome, RequestError>>>,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
+        let started_at = Instant::now();
+        let kind = Kind::from_call(&request.call);
         let result = if self.lacks_space(request) { None } else { operation.await };
         let outcome = match &result {
             Some(Ok(_)) => RequestOutcome::Done,
             Some(Err(RequestError::Unknown)) => RequestOutcome::Unknown,
             _ => RequestOutcome::Refused,
         };
-        self.meter.metrics.record_request(kind, outcome, began.elapsed());
+        self.meter.metrics.record_request(kind, outcome, started_at.elapsed());
         result
     }
 
     /// Handles a client's request.
     pub(crate) async fn request_as(&self, caller: &Caller, request: Request) -> Response {
-        let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
+        let started_at = Instant::now();
+        let kind = Kind::from_call(&request.call);
         let response = match &self.backend {
             _ if self.lacks_space(&request) => self.refuse(&request, None, Refusal::Busy),
             Backend::Store(server) => server.request(caller, request).await,
@@ -123,7 +130,7 @@ impl Engine {
             Response::Refused { taken: false, .. } => RequestOutcome::Refused,
             Response::Refused { taken: true, .. } => RequestOutcome::Unknown,
         };
-        self.meter.metrics.record_request(kind, outcome, began.elapsed());
+        self.meter.metrics.record_request(kind, outcome, started_at.elapsed());
         response
     }
 }
@@ -146,7 +153,8 @@ impl Handlers for Engine {
     }
 
     fn status(&self) -> Status {
-        let (raft, state) = (self.raft(), self.raft().state());
+        let raft = self.raft();
+        let state = self.raft().state();
         Status { joined: raft.has_joined(), coord_term: state.leader_id.map(|_| state.term) }
     }
 }

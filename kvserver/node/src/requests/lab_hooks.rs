@@ -12,13 +12,13 @@ use tokio::time::Instant;
 /// Measures the state machine, and restores it from snapshot files.
 pub(crate) struct NodeHooks {
     pub(crate) meter: Rc<Meter>,
-    pub(crate) ready: NextSnapshot,
+    pub(crate) next_snapshot: NextSnapshot,
 }
 
 impl MachineHooks for NodeHooks {
     fn restore(&self, snap: &Snap) -> Machine {
         self.meter.metrics.restores.inc();
-        match self.ready.take(snap) {
+        match self.next_snapshot.take(snap) {
             Some(DiskMachine::Lab(machine)) => machine,
             Some(DiskMachine::New) => Machine::default(),
             _ => panic!("no server has the snapshot at index {}", snap.index),
@@ -26,12 +26,12 @@ impl MachineHooks for NodeHooks {
     }
 
     fn execute(&self, machine: &mut Machine, index: Index, request: &Request) -> KvOutcome {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let outcome = match replace_oversized_append(machine, request) {
-            Some(instead) => machine.execute(request.op, &instead),
+            Some(replacement) => machine.execute(request.op, &replacement),
             None => machine.execute(request.op, &request.call),
         };
-        self.meter.record_execution(index, Kind::from_call(&request.call), began);
+        self.meter.record_execution(index, Kind::from_call(&request.call), started_at);
         outcome
     }
 }
@@ -48,7 +48,7 @@ pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {
 /// way all servers behave the same, and the state machine remembers the result for retries.
 fn replace_oversized_append(machine: &Machine, request: &Request) -> Option<KvCall> {
     let KvCall::Append { key, value } = &request.call else { return None };
-    let held = machine.keys().get(key)?;
-    let too_long = key.len() + held.len() + value.len() > MAX_OPERATION_BYTES;
-    too_long.then(|| KvCall::Cas { key: key.clone(), from: format!("{held}?"), to: String::new() })
+    let current = machine.keys().get(key)?;
+    let too_long = key.len() + current.len() + value.len() > MAX_OPERATION_BYTES;
+    too_long.then(|| KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() })
 }

@@ -31,7 +31,7 @@ pub(crate) struct NodeMachine {
     pub(crate) store: StoreMachine,
     pub(crate) epoch: Epoch,
     pub(crate) meter: Rc<Meter>,
-    pub(crate) ready: NextSnapshot,
+    pub(crate) next_snapshot: NextSnapshot,
     pub(crate) recorder: Recorder,
 }
 
@@ -65,7 +65,7 @@ impl Machine for NodeMachine {
 
     fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
         log.machine.meter.metrics.restores.inc();
-        let restored = match log.machine.ready.take(snap) {
+        let restored = match log.machine.next_snapshot.take(snap) {
             Some(DiskMachine::Store(restored)) => restored,
             Some(DiskMachine::Lab(machine)) => {
                 log.machine.epoch = Epoch::Lab(machine);
@@ -110,7 +110,7 @@ impl NodeMachine {
     }
 
     fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let kind = match entry.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Asked(_) | Entry::Ended { .. } | Entry::As(..) => Kind::Store,
@@ -134,7 +134,7 @@ impl NodeMachine {
             };
             self.recorder.record(event, None, None);
         }
-        self.meter.record_execution(index, kind, began);
+        self.meter.record_execution(index, kind, started_at);
         answer
     }
 }

@@ -23,12 +23,12 @@ impl Router {
         if self.is_removed() {
             return Err(NodeError::Removed);
         }
-        let Router { host, engine: server, client_ids, .. } = self;
-        let done = operate(server, host, client_ids, caller, call).await;
-        if done == Err(NodeError::Busy) && Box::pin(self.is_leader_full()).await {
+        let Router { host, engine, client_ids, .. } = self;
+        let result = operate(engine, host, client_ids, caller, call).await;
+        if result == Err(NodeError::Busy) && Box::pin(self.is_leader_full()).await {
             Err(NodeError::NoSpace)
         } else {
-            done
+            result
         }
     }
 

@@ -48,11 +48,11 @@ pub(crate) struct ClientIds {
 impl ClientIds {
     pub(crate) fn new(server: Server, host: &dyn Host) -> ClientIds {
         let [clients, server] = client_ids(server.0);
-        let place =
+        let random_position =
             |ids: &RangeInclusive<u32>| Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32);
         ClientIds {
-            next_client: place(&clients),
-            next_own: place(&server),
+            next_client: random_position(&clients),
+            next_own: random_position(&server),
             clients,
             server,
             free: RefCell::default(),
@@ -86,41 +86,41 @@ impl ClientIds {
 
 /// Returns the next ID in `ids`, wrapping around at the end.
 fn next_id(ids: &RangeInclusive<u32>, counter: &Cell<u32>) -> u32 {
-    let place = counter.get();
-    let is_last = ids.start() + place == *ids.end();
-    counter.set(if is_last { 0 } else { place + 1 });
-    ids.start() + place
+    let position = counter.get();
+    let is_last = ids.start() + position == *ids.end();
+    counter.set(if is_last { 0 } else { position + 1 });
+    ids.start() + position
 }
 
 /// Returns the milliseconds since the Unix epoch, scaled to allow a million operations per millisecond.
 fn initial_op_number() -> u64 {
-    let since_1970 = labrpc::system::unix_time();
-    (since_1970.as_millis() as u64) << 20
+    let since_epoch = labrpc::system::unix_time();
+    (since_epoch.as_millis() as u64) << 20
 }
 
 /// Executes an operation on whichever server is the leader.
 pub(crate) async fn operate(
-    server: &Engine,
+    engine: &Engine,
     host: &Rc<dyn Host>,
     client_ids: &ClientIds,
     caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
-    let lab = match &server.backend {
-        Backend::Store(store) => return operate_store(server, store, caller, call).await,
+    let lab = match &engine.backend {
+        Backend::Store(store) => return operate_store(engine, store, caller, call).await,
         Backend::Lab(lab) => lab,
     };
-    let write = !call.is_get();
+    let is_write = !call.is_get();
     let (client_id, last) = client_ids.take_own_id();
     let op = Op { client_id, op_id: last + 1 };
     let request = Request { op, call };
-    if let Err(why) = request.check_size() {
+    if let Err(error) = request.check_size() {
         client_ids.free.borrow_mut().push((client_id, last));
-        return Err(NodeError::TooLarge(why.to_string()));
+        return Err(NodeError::TooLarge(error.to_string()));
     }
-    let executed = write.then(|| lab.executed(op));
-    let before = server.applied();
-    let result = Box::pin(request_with_retries(server, host, &request)).await;
+    let executed = is_write.then(|| lab.executed(op));
+    let applied_before = engine.applied();
+    let result = Box::pin(request_with_retries(engine, host, &request)).await;
     if result != Err(NodeError::Unknown) {
         client_ids.free.borrow_mut().push((client_id, op.op_id));
     }
@@ -133,46 +133,46 @@ pub(crate) async fn operate(
             // This ensures that a subsequent read from this server sees the write. It usually takes only one round
             // trip.
             let _ = timeout(LOCAL_EXECUTION_TIMEOUT, executed).await;
-            server.applied()
+            engine.applied()
         }
         // The leader had applied at least up to this index.
-        None => before,
+        None => applied_before,
     };
     Ok(OperationResult { outcome, index })
 }
 
 /// Executes an operation on the store, which numbers requests itself.
 async fn operate_store(
-    server: &Engine,
+    engine: &Engine,
     store: &StoreServer,
     caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
     let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
-    request.check_size().map_err(|why| NodeError::TooLarge(why.to_string()))?;
-    let Some(done) =
-        server.run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT)).await
+    request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
+    let Some(result) =
+        engine.run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT)).await
     else {
         return Err(store.rejection_error());
     };
-    let outcome = done.map_err(to_client_error)?;
+    let outcome = result.map_err(to_client_error)?;
     if is_too_long(&request.call, &outcome) {
         return Err(NodeError::TooLarge(VALUE_TOO_LONG.to_owned()));
     }
-    Ok(OperationResult { outcome, index: server.applied() })
+    Ok(OperationResult { outcome, index: engine.applied() })
 }
 
 /// Retries until the outcome is known or the timeout expires. All attempts have the same operation ID, so the operation
 /// is executed at most once.
 async fn request_with_retries(
-    server: &Engine,
+    engine: &Engine,
     host: &Rc<dyn Host>,
     request: &Request,
 ) -> Result<KvOutcome, NodeError> {
-    let end = host.now() + OPERATION_TIMEOUT;
+    let deadline = host.now() + OPERATION_TIMEOUT;
     let mut may_be_applied = false;
     loop {
-        match server.request(request.clone()).await {
+        match engine.request(request.clone()).await {
             Response::Done(KvOutcome::Unknown {}) => return Err(NodeError::Unknown),
             Response::Done(outcome) => return Ok(outcome),
             Response::Refused { why: Refusal::Busy, taken: false } if !may_be_applied => {
@@ -183,7 +183,7 @@ async fn request_with_retries(
         if !may_be_applied {
             return Err(NodeError::NoLeader);
         }
-        if host.now() >= end {
+        if host.now() >= deadline {
             return Err(NodeError::Unknown);
         }
         sleep(Duration::from_millis(20)).await;
@@ -217,24 +217,27 @@ mod tests {
     #[test]
     fn a_server_that_lost_its_disk_does_not_reuse_operation_numbers() {
         let mut machine = Machine::default();
-        let former = new_run();
-        let (own, first) = (former.take_own_id(), former.lease());
-        assert_eq!(put(&mut machine, own.0, own.1, "1").as_deref(), Some("1"));
+        let first_run = new_run();
+        let own_id = first_run.take_own_id();
+        let first = first_run.lease();
+        assert_eq!(put(&mut machine, own_id.0, own_id.1, "1").as_deref(), Some("1"));
         assert_eq!(put(&mut machine, first.client_id, first.last_op, "2").as_deref(), Some("2"));
-        let now = new_run();
-        let (again, second) = (now.take_own_id(), now.lease());
+        let second_run = new_run();
+        let own_id_again = second_run.take_own_id();
+        let second = second_run.lease();
         assert_eq!(
-            (again.0, second.client_id),
-            (own.0, first.client_id),
+            (own_id_again.0, second.client_id),
+            (own_id.0, first.client_id),
             "the random position differs, so this test proves nothing"
         );
-        assert_eq!(put(&mut machine, again.0, again.1, "3").as_deref(), Some("3"));
+        assert_eq!(put(&mut machine, own_id_again.0, own_id_again.1, "3").as_deref(), Some("3"));
         assert_eq!(put(&mut machine, second.client_id, second.last_op, "4").as_deref(), Some("4"));
     }
 
     #[test]
     fn a_returned_id_is_reused_with_higher_numbers() {
-        let (ids, mut machine) = (new_run(), Machine::default());
+        let ids = new_run();
+        let mut machine = Machine::default();
         let first = ids.lease();
         assert_ne!(ids.lease().client_id, first.client_id);
         // The clock was ahead.

@@ -18,26 +18,28 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Where a read is served.
 enum ReadTarget {
-    Here(ReadInfo),
-    At(Server),
+    Local(ReadInfo),
+    Leader(Server),
 }
 
 impl Router {
     /// Returns an upper bound on the staleness of this leader's state, in milliseconds: the time since it last heard
     /// from a majority.
     fn leader_staleness_ms(&self) -> u64 {
-        let Router { host, engine: server, .. } = self;
-        let (members, now) = (server.raft().members(), host.now());
-        let mut heard: Vec<_> =
-            server.raft().heard().iter().map(|(server, heard)| (heard.at, *server)).collect();
-        heard.sort_unstable_by(|one, other| other.cmp(one));
+        let Router { host, engine, .. } = self;
+        let members = engine.raft().members();
+        let now = host.now();
+        let mut contacts: Vec<_> =
+            engine.raft().heard().iter().map(|(server, progress)| (progress.at, *server)).collect();
+        contacts.sort_unstable_by(|a, b| b.cmp(a));
         // Walk back from the most recent contact until those servers and this one form a majority.
-        let (mut followed, mut at) = (BTreeSet::from([self.peers.me]), now);
-        let mut earlier = heard.into_iter();
-        while !members.is_quorum(&followed) {
+        let mut quorum = BTreeSet::from([self.peers.me]);
+        let mut at = now;
+        let mut earlier = contacts.into_iter();
+        while !members.is_quorum(&quorum) {
             let Some((time, server)) = earlier.next() else { return now.as_millis() as u64 };
             at = time;
-            followed.insert(server);
+            quorum.insert(server);
         }
         now.saturating_sub(at).as_millis() as u64
     }
@@ -46,43 +48,48 @@ impl Router {
     pub(crate) async fn route_read<T: PartialEq>(
         &self,
         consistency: Consistency,
-        here: impl Fn(&dyn DataView, ReadInfo) -> T,
-        there: impl AsyncFn(&Peer) -> Result<Result<T, NodeError>, RpcError>,
+        read_local: impl Fn(&dyn DataView, ReadInfo) -> T,
+        read_remote: impl AsyncFn(&Peer) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, NodeError> {
         if self.is_removed() {
             return Err(NodeError::Removed);
         }
-        let Router { host, engine: server, .. } = self;
-        if let Some(known) = self.disk_fallback(consistency).await? {
-            return Ok(here(known.0.view(), ReadInfo { consistency, index: known.1, age_ms: None }));
+        let Router { host, engine, .. } = self;
+        if let Some(on_disk) = self.disk_fallback(consistency).await? {
+            return Ok(read_local(
+                on_disk.0.view(),
+                ReadInfo { consistency, index: on_disk.1, age_ms: None },
+            ));
         }
-        let end = host.now() + CONFIRMATION_TIMEOUT;
+        let deadline = host.now() + CONFIRMATION_TIMEOUT;
         // If another server forwarded the request, that server does the retrying.
-        let passed_on = is_forwarded();
+        let was_forwarded = is_forwarded();
         loop {
             match self.read_target(consistency).await {
-                Ok(ReadTarget::Here(how)) => return Ok(server.with_data(|machine| here(machine, how))),
-                Ok(ReadTarget::At(leader)) if !passed_on => {
+                Ok(ReadTarget::Local(read_info)) => {
+                    return Ok(engine.with_data(|machine| read_local(machine, read_info)));
+                }
+                Ok(ReadTarget::Leader(leader)) if !was_forwarded => {
                     let moved = async {
-                        while server.raft().state().leader_id == Some(leader) {
-                            server.raft().moved().await;
+                        while engine.raft().state().leader_id == Some(leader) {
+                            engine.raft().moved().await;
                         }
                     };
-                    let asked = Box::pin(there(self.peers.get(leader)?));
-                    let answer = tokio::select! {
-                        answer = asked => answer.unwrap_or(Err(NodeError::NoLeader)),
+                    let request = Box::pin(read_remote(self.peers.get(leader)?));
+                    let response = tokio::select! {
+                        answer = request => answer.unwrap_or(Err(NodeError::NoLeader)),
                         () = moved => Err(NodeError::NoLeader),
                     };
-                    if answer != Err(NodeError::NoLeader) {
-                        return answer;
+                    if response != Err(NodeError::NoLeader) {
+                        return response;
                     }
                 }
                 _ => {}
             }
-            if passed_on || host.now() >= end {
+            if was_forwarded || host.now() >= deadline {
                 return Err(NodeError::NoLeader);
             }
-            let _ = timeout(RETRY_DELAY, server.raft().moved()).await;
+            let _ = timeout(RETRY_DELAY, engine.raft().moved()).await;
         }
     }
 
@@ -92,58 +99,60 @@ impl Router {
         &self,
         consistency: Consistency,
     ) -> Result<Option<Rc<(DiskMachine, Index)>>, NodeError> {
-        let Router { engine: server, disk_copy, .. } = self;
-        let raft = server.raft();
+        let Router { engine, disk_copy, .. } = self;
+        let raft = engine.raft();
         if consistency != Consistency::Stale || raft.state().leader_id.is_some() || raft.has_joined() {
             return Ok(None);
         }
-        let known = Box::pin(disk_copy.get(&server.wal)).await;
-        let known = known.map_err(|why| NodeError::Invalid(format!("cannot read the disk: {why}")))?;
+        let on_disk = Box::pin(disk_copy.get(&engine.wal)).await;
+        let on_disk =
+            on_disk.map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
         // The caller was authorized by the users in memory, so that is all it may see if the disk has others.
-        let has_other_users = match (&known.0, &server.backend) {
+        let has_other_users = match (&on_disk.0, &engine.backend) {
             (DiskMachine::Store(log), Backend::Store(store)) => {
-                let on_disk = log.machine.store.auth().version();
-                store.replica.with_machine(|machine| machine.store.store.auth().version()) != on_disk
+                let disk_version = log.machine.store.auth().version();
+                store.with_store(|store| store.auth().version()) != disk_version
             }
             _ => false,
         };
-        Ok((!has_other_users).then_some(known))
+        Ok((!has_other_users).then_some(on_disk))
     }
 
     /// Waits until a read with this consistency level is possible, and returns where to serve it.
     async fn read_target(&self, consistency: Consistency) -> Result<ReadTarget, NodeError> {
-        let Router { host, engine: server, .. } = self;
-        let raft = server.raft();
+        let Router { host, engine, .. } = self;
+        let raft = engine.raft();
         let leader = raft.state().leader_id;
-        let how = |age_ms| ReadTarget::Here(ReadInfo { consistency, index: self.engine.applied(), age_ms });
+        let local_target =
+            |age_ms| ReadTarget::Local(ReadInfo { consistency, index: self.engine.applied(), age_ms });
         if consistency == Consistency::Stale {
             let age = match leader {
                 Some(leader) if leader == self.peers.me => Some(self.leader_staleness_ms()),
                 _ => self.engine.meter.caught_up_at.get().map(|at| at.elapsed().as_millis() as u64),
             };
-            return Ok(how(age));
+            return Ok(local_target(age));
         }
         match leader {
-            Some(leader) if leader != self.peers.me => match &server.backend {
+            Some(leader) if leader != self.peers.me => match &engine.backend {
                 // The server fetches only the leader's read index, and serves the read itself.
                 Backend::Store(store) => {
                     let caught_up = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                    caught_up.map(|()| how(Some(0))).map_err(|_| NodeError::NoLeader)
+                    caught_up.map(|()| local_target(Some(0))).map_err(|_| NodeError::NoLeader)
                 }
-                Backend::Lab(_) => Ok(ReadTarget::At(leader)),
+                Backend::Lab(_) => Ok(ReadTarget::Leader(leader)),
             },
             // A new leader does not know what its predecessors committed until a majority has confirmed its leadership
             // for the first time.
             Some(_)
                 if consistency == Consistency::Leader && self.confirmed_term.get() == raft.state().term =>
             {
-                Ok(how(Some(self.leader_staleness_ms())))
+                Ok(local_target(Some(self.leader_staleness_ms())))
             }
             Some(_) => {
-                match timeout(CONFIRMATION_TIMEOUT, Box::pin(server.confirm_leadership())).await.ok() {
+                match timeout(CONFIRMATION_TIMEOUT, Box::pin(engine.confirm_leadership())).await.ok() {
                     Some(true) => {
                         self.confirmed_term.set(raft.state().term);
-                        Ok(how(Some(0)))
+                        Ok(local_target(Some(0)))
                     }
                     _ => Err(NodeError::NoLeader),
                 }

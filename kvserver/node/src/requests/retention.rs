@@ -23,11 +23,11 @@ struct Timeline(VecDeque<(Duration, Revision)>);
 impl Timeline {
     /// Notes the current revision. Returns the latest one known to have been current at least `max_age` ago.
     fn advance(&mut self, now: Duration, revision: Revision, max_age: Duration) -> Option<Revision> {
-        if self.0.back().is_none_or(|(noted, _)| now - *noted >= max_age / STEPS_PER_AGE) {
+        if self.0.back().is_none_or(|(time, _)| now - *time >= max_age / STEPS_PER_AGE) {
             self.0.push_back((now, revision));
         }
-        let old = self.0.iter().take_while(|(noted, _)| now - *noted >= max_age).count();
-        self.0.drain(..old.checked_sub(1)?);
+        let expired = self.0.iter().take_while(|(time, _)| now - *time >= max_age).count();
+        self.0.drain(..expired.checked_sub(1)?);
         self.0.front().map(|(_, revision)| *revision)
     }
 }
@@ -39,8 +39,7 @@ impl Router {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let Ok(server) = self.store() else { continue };
-            let due = server.replica.with_machine(|machine| {
-                let store = &machine.store.store;
+            let due = server.with_store(|store| {
                 let by_age = settings
                     .max_history_age
                     .and_then(|age| timeline.advance(self.host.now(), store.revision(), age));
@@ -67,8 +66,11 @@ mod tests {
             for now in 0..300 {
                 let due =
                     timeline.advance(Duration::from_secs(now), now as Revision, Duration::from_secs(age));
-                let kept = due.map_or(now, |due| now - due as u64);
-                assert!(kept >= age.min(now) && kept <= age + age / 10, "{kept} s are kept after {now} s");
+                let kept_seconds = due.map_or(now, |due| now - due as u64);
+                assert!(
+                    kept_seconds >= age.min(now) && kept_seconds <= age + age / 10,
+                    "{kept_seconds} s are kept after {now} s"
+                );
             }
             assert!(timeline.0.len() <= 12);
         }

@@ -46,7 +46,7 @@ impl Router {
 
     /// Whether this server has been removed from the cluster.
     pub(crate) fn is_removed(&self) -> bool {
-        *self.peers.admission.book.removed.borrow()
+        *self.peers.admission.address_book.removed.borrow()
     }
 
     /// Returns the store if this cluster runs it.
@@ -75,8 +75,8 @@ impl Router {
 
     /// Returns the milliseconds since a server was last heard from.
     pub(crate) fn last_contact_ms(&self, server: Server) -> Option<u64> {
-        let heard = self.engine.raft().heard().get(&server).copied()?;
-        Some(self.host.now().saturating_sub(heard.at).as_millis() as u64)
+        let progress = self.engine.raft().heard().get(&server).copied()?;
+        Some(self.host.now().saturating_sub(progress.at).as_millis() as u64)
     }
 
     /// Whether the leader refuses writes because its disk is nearly full.

@@ -33,6 +33,7 @@ use raft::{Raft, RaftRpc, RaftService};
 use raft_wal::Descriptor;
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 use tarpc::context::Context;
@@ -49,11 +50,11 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Takes snapshots.
 pub(crate) struct Snapshotter {
     pub(crate) host: Rc<dyn Host>,
-    pub(crate) server: Engine,
+    pub(crate) engine: Engine,
     pub(crate) settings: Rc<Settings>,
     /// Set to request a snapshot immediately.
     pub(crate) requested: watch::Sender<bool>,
-    pub(crate) book: Rc<AddressBook>,
+    pub(crate) address_book: Rc<AddressBook>,
     /// The snapshot from which Raft started, if it has no file.
     pub(crate) fileless_snapshot: Option<Snap>,
 }
@@ -61,44 +62,47 @@ pub(crate) struct Snapshotter {
 impl Snapshotter {
     /// Takes a snapshot whenever one is due or requested. Never returns.
     pub(crate) async fn run(self) {
-        let Snapshotter { server, requested: wanted, .. } = &self;
-        let wal = &server.wal;
-        let mut asked = wanted.subscribe();
+        let Snapshotter { engine, requested, .. } = &self;
+        let wal = &engine.wal;
+        let mut requests = requested.subscribe();
         let mut written: Option<Descriptor> = None;
-        let (mut tried, mut failed) = (Instant::now(), String::new());
+        let mut last_reclaim = Instant::now();
+        let mut last_error = String::new();
         loop {
             // Cannot fail, because this task also holds a sender.
-            let _ = tokio::time::timeout(CHECK_INTERVAL, asked.wait_for(|wanted| *wanted)).await;
-            wal.committed(server.raft().state().commit_index);
-            if self.server.meter.is_leader.get() {
-                let heard = server.raft().heard().into_iter();
-                for (peer, heard) in heard.filter(|(_, heard)| !heard.round_trip.is_zero()) {
-                    self.server.meter.metrics.record_round_trip(peer, heard.round_trip);
+            let _ =
+                tokio::time::timeout(CHECK_INTERVAL, requests.wait_for(|is_requested| *is_requested)).await;
+            wal.committed(engine.raft().state().commit_index);
+            if self.engine.meter.is_leader.get() {
+                let progress = engine.raft().heard().into_iter();
+                for (peer, progress) in progress.filter(|(_, progress)| !progress.round_trip.is_zero()) {
+                    self.engine.meter.metrics.record_round_trip(peer, progress.round_trip);
                 }
             }
             // When the disk is nearly full, the space used by deleted data is not freed until the next snapshot.
             let is_low =
-                wal.space().low && server.raft().state().commit_index > server.raft().snapshot_index();
-            let frees = is_low && tried.elapsed() > MIN_RECLAIM_INTERVAL;
-            if frees {
-                tried = Instant::now();
+                wal.space().low && engine.raft().state().commit_index > engine.raft().snapshot_index();
+            let should_reclaim = is_low && last_reclaim.elapsed() > MIN_RECLAIM_INTERVAL;
+            if should_reclaim {
+                last_reclaim = Instant::now();
             }
-            let now = *wanted.borrow() || frees;
-            if let Some(descriptor) = written.take_if(|written| now || self.can_compact(written.index)) {
-                Raft::snapshot(server.raft(), descriptor.index, descriptor.encode());
-                wanted.send_replace(false);
-            } else if written.is_none() && (now || self.is_due()) {
+            let is_urgent = *requested.borrow() || should_reclaim;
+            if let Some(descriptor) = written.take_if(|written| is_urgent || self.can_compact(written.index))
+            {
+                Raft::snapshot(engine.raft(), descriptor.index, descriptor.encode());
+                requested.send_replace(false);
+            } else if written.is_none() && (is_urgent || self.is_due()) {
                 match self.take().await {
-                    Ok(None) => drop(wanted.send_replace(false)),
-                    Ok(Some(taken)) if now && self.is_stuck(taken.index).await => {
-                        self.restart_from(taken).await
+                    Ok(None) => drop(requested.send_replace(false)),
+                    Ok(Some(descriptor)) if is_urgent && self.is_stuck(descriptor.index).await => {
+                        self.restart_from(descriptor).await
                     }
-                    Ok(taken) => (written, failed) = (taken, String::new()),
-                    Err(why) => {
-                        let why = why.to_string();
-                        if failed != why {
-                            tracing::warn!("cannot take a snapshot; retrying: {why}");
-                            failed = why;
+                    Ok(descriptor) => (written, last_error) = (descriptor, String::new()),
+                    Err(error) => {
+                        let error = error.to_string();
+                        if last_error != error {
+                            tracing::warn!("cannot take a snapshot; retrying: {error}");
+                            last_error = error;
                         }
                         tokio::time::sleep(Duration::from_secs(1)).await;
                     }
@@ -109,11 +113,11 @@ impl Snapshotter {
 
     /// Whether this leader cannot commit anything because a follower needs the snapshot that the leader started from,
     /// which has no file. Raft does not accept a second snapshot at the same index, and there is no later index.
-    async fn is_stuck(&self, taken: Index) -> bool {
+    async fn is_stuck(&self, index: Index) -> bool {
         let is_stuck = || {
-            let state = self.server.raft().state();
-            let begun = self.fileless_snapshot.as_ref().is_some_and(|bare| taken <= bare.index);
-            begun && state.role == Role::Leader && state.commit_index <= taken
+            let state = self.engine.raft().state();
+            let is_fileless = self.fileless_snapshot.as_ref().is_some_and(|snapshot| index <= snapshot.index);
+            is_fileless && state.role == Role::Leader && state.commit_index <= index
         };
         if is_stuck() {
             // The leader may have only just been elected.
@@ -123,75 +127,81 @@ impl Snapshotter {
     }
 
     /// Restarts this server from a file that holds the snapshot it originally started from.
-    async fn restart_from(&self, mut taken: Descriptor) {
-        let mut wal = self.server.wal.clone();
-        taken.members =
-            self.fileless_snapshot.as_ref().and_then(|bare| split_snapshot(&bare.data).0).map(Box::new);
-        let upto = taken.index;
+    async fn restart_from(&self, mut descriptor: Descriptor) {
+        let mut wal = self.engine.wal.clone();
+        descriptor.members = self
+            .fileless_snapshot
+            .as_ref()
+            .and_then(|snapshot| split_snapshot(&snapshot.data).0)
+            .map(Box::new);
+        let upto = descriptor.index;
         tracing::info!(upto, "restarting to provide a snapshot that another server needs");
-        wal.write(Write::Snapshot(taken.to_snap()));
+        wal.write(Write::Snapshot(descriptor.to_snap()));
         wal.write(Write::Compact { upto });
-        if let Err(why) = wal.sync().await {
-            tracing::error!("cannot store a snapshot: {why}");
+        if let Err(error) = wal.sync().await {
+            tracing::error!("cannot store a snapshot: {error}");
         }
-        self.book.restart.notify_one();
+        self.address_book.restart.notify_one();
         std::future::pending().await
     }
 
     /// Whether the log is long enough for a snapshot. The threshold varies by server, so that they do not all take
     /// snapshots at once.
     fn is_due(&self) -> bool {
-        let raft = self.server.raft();
-        let most = self.settings.snapshot_bytes.max(raft.snapshot_bytes());
-        raft.live_bytes() > most + most / 4 * u64::from(self.settings.me.0 % 4)
+        let raft = self.engine.raft();
+        let threshold = self.settings.snapshot_bytes.max(raft.snapshot_bytes());
+        raft.live_bytes() > threshold + threshold / 4 * u64::from(self.settings.me.0 % 4)
     }
 
     /// Whether the log has grown so much since the snapshot at `index` that followers are unlikely to need earlier
     /// entries.
     fn can_compact(&self, index: Index) -> bool {
-        let raft = self.server.raft();
-        let long = raft.live_bytes() > 4 * self.settings.snapshot_bytes.max(raft.snapshot_bytes());
-        raft.state().commit_index >= index.saturating_add(self.settings.trailing_entries) || long
+        let raft = self.engine.raft();
+        let is_long = raft.live_bytes() > 4 * self.settings.snapshot_bytes.max(raft.snapshot_bytes());
+        raft.state().commit_index >= index.saturating_add(self.settings.trailing_entries) || is_long
     }
 
     /// Writes a snapshot file while the store continues to execute commands.
     async fn take_store_snapshot(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
-        let (began, raft) = (Instant::now(), store.replica.raft());
-        let (mut saving, applied) = store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
+        let started_at = Instant::now();
+        let raft = store.replica.raft();
+        let (mut parts, applied) = store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
         let state = raft.state();
         // A leader's internal entries change nothing. If the log ends with one, the snapshot covers it, too.
-        let is_whole = state.commit_index == state.last_index;
-        let upto = if is_whole { (state.last_index, state.last_term) } else { applied };
+        let is_all_committed = state.commit_index == state.last_index;
+        let position = if is_all_committed { (state.last_index, state.last_term) } else { applied };
         let last = raft.snapshot_index();
-        if upto.0 <= last {
+        if position.0 <= last {
             return Ok(None);
         }
-        let snapshots = self.server.wal.snapshots();
+        let snapshots = self.engine.wal.snapshots();
         let mut file = run_blocking(move || snapshots.begin()).await??;
-        while let Some(part) = store.replica.with_machine(|machine| saving.next(&machine.store))? {
+        while let Some(part) = store.replica.with_machine(|machine| parts.next(&machine.store))? {
             file = run_blocking(move || part.write(&mut file).map(|()| file)).await??;
         }
-        let descriptor = run_blocking(move || file.finish(upto.0, upto.1)).await??;
-        self.server.meter.metrics.record_snapshot(began.elapsed());
+        let descriptor = run_blocking(move || file.finish(position.0, position.1)).await??;
+        self.engine.meter.metrics.record_snapshot(started_at.elapsed());
         let Descriptor { index, length, .. } = descriptor;
-        tracing::info!(index, bytes = length, took = ?began.elapsed(), "took a snapshot");
+        tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
         Ok(Some(descriptor))
     }
 
     /// Writes a snapshot file. Returns `None` if the last snapshot already covers everything.
     async fn take(&self) -> io::Result<Option<Descriptor>> {
-        if let Backend::Store(store) = &self.server.backend
+        if let Backend::Store(store) = &self.engine.backend
             && store.replica.with_machine(|machine| !matches!(machine.epoch, Epoch::Lab(_)))
         {
             return self.take_store_snapshot(store).await;
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         // All committed entries have been executed, and a leader's internal entries change nothing.
-        let committed = self.server.raft().state().commit_index;
-        let (disk, snapshots) = (self.server.wal.reader(), self.server.wal.snapshots());
+        let committed = self.engine.raft().state().commit_index;
+        let disk = self.engine.wal.reader();
+        let snapshots = self.engine.wal.snapshots();
         let recorder = self.host.recorder();
-        let (traced, is_lab) = (recorder.is_enabled(), matches!(self.server.backend, Backend::Lab(_)));
-        let writing = run_blocking(move || {
+        let is_traced = recorder.is_enabled();
+        let is_lab = matches!(self.engine.backend, Backend::Lab(_));
+        let write = run_blocking(move || -> io::Result<_> {
             let saved = disk.read().map_err(io::Error::other)?;
             let mut index = committed.min(saved.log.last_index());
             // From the migration entry on, a snapshot would contain the store, which the lab service cannot read.
@@ -207,16 +217,16 @@ impl Snapshotter {
                 machine.default_to_lab();
             }
             drop(saved);
-            let digest = if traced { machine.digest() } else { 0 };
+            let digest = if is_traced { machine.digest() } else { 0 };
             let descriptor = snapshots.write(index, term, |out| machine.save(out))?;
             Ok(Some((descriptor, digest)))
         });
-        let taken = writing.await.and_then(|taken| taken)?;
-        Ok(taken.map(|(descriptor, digest)| {
+        let snapshot = write.await??;
+        Ok(snapshot.map(|(descriptor, digest)| {
             let Descriptor { index, length, .. } = descriptor;
             recorder.record(Event::StateSaved { index, digest }, None, None);
-            self.server.meter.metrics.record_snapshot(began.elapsed());
-            tracing::info!(index, bytes = length, took = ?began.elapsed(), "took a snapshot");
+            self.engine.meter.metrics.record_snapshot(started_at.elapsed());
+            tracing::info!(index, bytes = length, took = ?started_at.elapsed(), "took a snapshot");
             descriptor
         }))
     }
@@ -230,118 +240,129 @@ pub(crate) fn has_no_file(data: &[u8]) -> bool {
 /// Intercepts Raft requests from other servers, so that a snapshot's file is on this server before Raft receives the
 /// snapshot.
 #[derive(Clone)]
-pub(crate) struct RaftInterceptor(Rc<Inner>);
+pub(crate) struct RaftInterceptor(Rc<InterceptorState>);
 
-struct Inner {
+impl Deref for RaftInterceptor {
+    type Target = InterceptorState;
+
+    fn deref(&self) -> &InterceptorState {
+        &self.0
+    }
+}
+
+pub(crate) struct InterceptorState {
     raft: RaftService,
-    server: Engine,
+    engine: Engine,
     peers: Rc<Peers>,
-    ready: NextSnapshot,
+    next_snapshot: NextSnapshot,
     /// Whether a file is being fetched.
     fetching: Cell<bool>,
     host: Rc<dyn Host>,
 }
 
 impl RaftInterceptor {
-    pub(crate) fn new(server: Engine, host: Rc<dyn Host>, peers: Rc<Peers>, ready: NextSnapshot) -> Self {
-        let raft = server.raft().service();
+    pub(crate) fn new(
+        engine: Engine,
+        host: Rc<dyn Host>,
+        peers: Rc<Peers>,
+        next_snapshot: NextSnapshot,
+    ) -> Self {
+        let raft = engine.raft().service();
         let fetching = Cell::new(false);
-        RaftInterceptor(Rc::new(Inner { raft, server, peers, ready, fetching, host }))
+        RaftInterceptor(Rc::new(InterceptorState { raft, engine, peers, next_snapshot, fetching, host }))
     }
 
     /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
     fn fetch(&self, leader: Server, data: &[u8]) {
-        if self.0.fetching.replace(true) {
+        if self.fetching.replace(true) {
             return;
         }
-        let (interceptor, data) = (self.clone(), data.to_vec());
-        self.0.host.spawn(Box::pin(async move {
-            if let Err(why) = interceptor.fetch_now(leader, &data).await {
-                tracing::warn!("cannot fetch a snapshot from {leader} yet: {why}");
+        let interceptor = self.clone();
+        let data = data.to_vec();
+        self.host.spawn(Box::pin(async move {
+            if let Err(error) = interceptor.fetch_now(leader, &data).await {
+                tracing::warn!("cannot fetch a snapshot from {leader} yet: {error}");
             }
-            interceptor.0.fetching.set(false);
+            interceptor.fetching.set(false);
         }));
     }
 
-    async fn fetch_now(&self, leader: Server, data: &[u8]) -> Result<(), String> {
-        let Inner { peers, server, ready, .. } = &*self.0;
-        let snapshots = server.wal.snapshots();
-        let leader_files = &peers.get(leader).map_err(|_| "it is not a member")?.own;
-        let unreachable = |why| kv_cluster::describe_rpc_error(&why);
+    async fn fetch_now(&self, leader: Server, data: &[u8]) -> io::Result<()> {
+        let InterceptorState { peers, engine, next_snapshot, .. } = &**self;
+        let snapshots = engine.wal.snapshots();
+        let leader_client = &peers.get(leader).map_err(|_| io::Error::other("it is not a member"))?.internal;
+        let rpc_error = |error| io::Error::other(kv_cluster::describe_rpc_error(&error));
         if has_no_file(data) {
-            return leader_files.make(context()).await.map_err(unreachable);
+            return leader_client.make(context()).await.map_err(rpc_error);
         }
-        let descriptor = Descriptor::decode(data).map_err(|why| why.to_string())?;
-        let sentence = |why: io::Error| why.to_string();
-        let mut receiving = snapshots.receive(&descriptor).map_err(sentence)?;
+        let descriptor = Descriptor::decode(data).map_err(io::Error::other)?;
+        let mut receiver = snapshots.receive(&descriptor)?;
         tracing::info!(
             index = descriptor.index,
             bytes = descriptor.length,
             "fetching a snapshot from {leader}"
         );
-        while receiving.offset() < descriptor.length {
-            let piece = leader_files
-                .piece(context(), descriptor.clone(), receiving.offset())
-                .await
-                .map_err(unreachable)??;
-            debug_assert!(piece.len() <= CHUNK_BYTES);
-            let appending = run_blocking(move || receiving.append(&piece).map(|()| receiving));
-            receiving = appending.await.and_then(|result| result).map_err(sentence)?;
+        while receiver.offset() < descriptor.length {
+            let response = leader_client.piece(context(), descriptor.clone(), receiver.offset()).await;
+            let chunk = response.map_err(rpc_error)?.map_err(io::Error::other)?;
+            debug_assert!(chunk.len() <= CHUNK_BYTES);
+            receiver = run_blocking(move || receiver.append(&chunk).map(|()| receiver)).await??;
         }
         let snap = descriptor.to_snap();
         let machine = run_blocking(move || {
-            receiving.finish()?;
+            receiver.finish()?;
             DiskMachine::load(&snapshots, &descriptor)
         });
-        let machine = machine.await.and_then(|result| result).map_err(sentence)?;
-        ready.0.replace(Some((snap, machine)));
+        let machine = machine.await??;
+        next_snapshot.0.replace(Some((snap, machine)));
         Ok(())
     }
 }
 
 impl RaftRpc for RaftInterceptor {
     async fn pre_vote(self, cx: Context, args: VoteArgs) -> VoteReply {
-        self.0.raft.clone().pre_vote(cx, args).await
+        self.raft.clone().pre_vote(cx, args).await
     }
 
     async fn request_vote(self, cx: Context, args: VoteArgs) -> VoteReply {
-        self.0.raft.clone().request_vote(cx, args).await
+        self.raft.clone().request_vote(cx, args).await
     }
 
     async fn request_vote_now(self, cx: Context, args: VoteArgs) -> VoteReply {
-        self.0.raft.clone().request_vote_now(cx, args).await
+        self.raft.clone().request_vote_now(cx, args).await
     }
 
     async fn timeout_now(self, cx: Context, args: TimeoutArgs) -> TimeoutReply {
-        self.0.raft.clone().timeout_now(cx, args).await
+        self.raft.clone().timeout_now(cx, args).await
     }
 
     async fn append_entries(self, cx: Context, args: AppendArgs) -> AppendReply {
-        if !args.entries.is_empty() && self.0.server.wal.space().free_bytes < Disk::MIN_FREE_BYTES {
+        if !args.entries.is_empty() && self.engine.wal.space().free_bytes < Disk::MIN_FREE_BYTES {
             // A full disk would stop the log, and the server with it. By refusing the entries, this server lets the
             // others continue, and catches up once it has space. This happens only if something else fills the disk,
             // because leaders start refusing writes much earlier.
             refuse(ErrorKind::StorageFull, "this server's disk is nearly full".to_owned()).await
         }
-        let (came, commit) = (Instant::now(), args.commit);
-        let reply = self.0.raft.clone().append_entries(cx, args).await;
-        if reply.success && self.0.server.raft().state().commit_index >= commit {
-            self.0.server.meter.caught_up_at.set(Some(came));
+        let received_at = Instant::now();
+        let commit = args.commit;
+        let reply = self.raft.clone().append_entries(cx, args).await;
+        if reply.success && self.engine.raft().state().commit_index >= commit {
+            self.engine.meter.caught_up_at.set(Some(received_at));
         }
         reply
     }
 
     async fn install_snapshot(self, cx: Context, args: InstallArgs) -> InstallReply {
-        let needed = args.last_index > self.0.server.raft().state().commit_index;
+        let needed = args.last_index > self.engine.raft().state().commit_index;
         // Another leader's snapshot for the same index has a different file.
-        let is_this = |snap: &Snap| (snap.index, &snap.data) == (args.last_index, &args.data);
-        let here = !has_no_file(&args.data)
-            && self.0.ready.0.borrow().as_ref().is_some_and(|(snap, _)| is_this(snap));
-        if needed && !here {
+        let is_same = |snap: &Snap| (snap.index, &snap.data) == (args.last_index, &args.data);
+        let has_file = !has_no_file(&args.data)
+            && self.next_snapshot.0.borrow().as_ref().is_some_and(|(snap, _)| is_same(snap));
+        if needed && !has_file {
             self.fetch(args.leader, &args.data);
             // Raft treats the message as lost, and the leader resends it with its next heartbeat.
             refuse(ErrorKind::WouldBlock, "the snapshot file has not arrived yet".to_owned()).await
         }
-        self.0.raft.clone().install_snapshot(cx, args).await
+        self.raft.clone().install_snapshot(cx, args).await
     }
 }

@@ -45,8 +45,8 @@ pub(crate) struct StoreServer {
 }
 
 /// Converts a replica error to the error that clients receive.
-pub(crate) fn to_client_error(why: RequestError) -> protocol::NodeError {
-    match why {
+pub(crate) fn to_client_error(error: RequestError) -> protocol::NodeError {
+    match error {
         RequestError::NoLeader => protocol::NodeError::NoLeader,
         RequestError::NoSpace => protocol::NodeError::NoSpace,
         RequestError::Unknown => protocol::NodeError::Unknown,
@@ -54,15 +54,15 @@ pub(crate) fn to_client_error(why: RequestError) -> protocol::NodeError {
 }
 
 /// Returns the response for a request that was not applied.
-fn not_applied(why: Refusal) -> Response {
-    Response::Refused { why, taken: false }
+fn not_applied(reason: Refusal) -> Response {
+    Response::Refused { why: reason, taken: false }
 }
 
-fn to_response(done: Result<KvOutcome, RequestError>) -> Response {
-    match done {
+fn to_response(result: Result<KvOutcome, RequestError>) -> Response {
+    match result {
         Ok(outcome) => Response::Done(outcome),
         Err(RequestError::NoSpace) => not_applied(Refusal::Busy),
-        Err(why) => Response::Refused { why: Refusal::NoQuorum, taken: why == RequestError::Unknown },
+        Err(error) => Response::Refused { why: Refusal::NoQuorum, taken: error == RequestError::Unknown },
     }
 }
 
@@ -139,7 +139,8 @@ impl StoreServer {
     /// Records the arrival of a request from a client or from another server. Returns its operation, and whether it is
     /// a get.
     fn record_arrival(&self, request: &Request, forwarded_by: Option<Server>) -> (Op, bool) {
-        let (op, is_get) = (request.op, request.call.is_get());
+        let op = request.op;
+        let is_get = request.call.is_get();
         self.record(match (is_get, forwarded_by) {
             (true, None) => Event::GetRecvd { op },
             (false, None) => Event::PutRecvd { op },
@@ -150,9 +151,14 @@ impl StoreServer {
     }
 
     /// Refuses a request without processing it.
-    pub(crate) fn refuse(&self, request: &Request, forwarded_by: Option<Server>, why: Refusal) -> Response {
+    pub(crate) fn refuse(
+        &self,
+        request: &Request,
+        forwarded_by: Option<Server>,
+        reason: Refusal,
+    ) -> Response {
         let (op, is_get) = self.record_arrival(request, forwarded_by);
-        self.record_response(op, is_get, not_applied(why))
+        self.record_response(op, is_get, not_applied(reason))
     }
 
     /// Records the response to a request that its caller is not allowed to make.
@@ -173,8 +179,8 @@ impl StoreServer {
         let (op, is_get) = self.record_arrival(&request, Some(from));
         let response = if is_get && self.replica.raft().state().leader_id == Some(self.me) {
             // The caller is unknown here. If that matters, the other server serves the get itself.
-            let end = self.host.now() + LEADER_TIMEOUT;
-            match self.read_as_leader(&Caller::Anonymous, request.call.key(), end).await {
+            let deadline = self.host.now() + LEADER_TIMEOUT;
+            match self.read_as_leader(&Caller::Anonymous, request.call.key(), deadline).await {
                 None | Some(Ok(KvOutcome::Failed {})) => not_applied(Refusal::NotCoordinator),
                 Some(read) => to_response(read),
             }
@@ -196,24 +202,24 @@ impl StoreServer {
     }
 
     async fn serve(&self, caller: &Caller, request: Request) -> Response {
-        let Some(_waits) = self.reserve_slot() else {
+        let Some(_slot) = self.reserve_slot() else {
             return not_applied(Refusal::Busy);
         };
-        let end = self.host.now() + LEADER_TIMEOUT;
+        let deadline = self.host.now() + LEADER_TIMEOUT;
         if request.call.is_get() {
-            return Box::pin(self.get(caller, request, end)).await;
+            return Box::pin(self.get(caller, request, deadline)).await;
         }
-        to_response(self.execute(caller, Entry::Numbered(request.op, request.call), end).await)
+        to_response(self.execute(caller, Entry::Numbered(request.op, request.call), deadline).await)
     }
 
     /// Forwards a get to the leader. This server could serve the read itself, but then the trace would not show that
     /// leadership was confirmed.
-    async fn get(&self, caller: &Caller, request: Request, end: Duration) -> Response {
+    async fn get(&self, caller: &Caller, request: Request, deadline: Duration) -> Response {
         loop {
             let moved = self.replica.raft().moved();
             match self.replica.raft().state().leader_id {
                 Some(leader) if leader == self.me => {
-                    match self.read_as_leader(caller, request.call.key(), end).await {
+                    match self.read_as_leader(caller, request.call.key(), deadline).await {
                         Some(read) => return to_response(read),
                         None => continue,
                     }
@@ -221,12 +227,12 @@ impl StoreServer {
                 Some(leader) => {
                     self.record(Event::GetFwd { op: request.op, to: leader });
                     let term = self.replica.raft().state().term;
-                    let asked = self.others[&leader].forward(&request, end);
-                    match select(pin!(asked), pin!(moved)).await {
+                    let forwarded = self.others[&leader].forward(&request, deadline);
+                    match select(pin!(forwarded), pin!(moved)).await {
                         Either::Left((Some(Response::Done(outcome)), _)) => return Response::Done(outcome),
                         // A forwarded get does not name its caller, so the leader has only confirmed its leadership.
                         Either::Left((Some(_), _)) if self.with_store(|store| store.auth().enabled) => {
-                            let read = self.read(caller, request.call.key(), end).await;
+                            let read = self.read(caller, request.call.key(), deadline).await;
                             if self.replica.raft().state().term == term {
                                 return to_response(read);
                             }
@@ -236,11 +242,15 @@ impl StoreServer {
                 }
                 None => {}
             }
-            if self.host.now() >= end {
+            if self.host.now() >= deadline {
                 return not_applied(Refusal::NoQuorum);
             }
-            until(&*self.host, end.min(self.host.now() + ANNOUNCE_INTERVAL), self.replica.raft().moved())
-                .await;
+            until(
+                &*self.host,
+                deadline.min(self.host.now() + ANNOUNCE_INTERVAL),
+                self.replica.raft().moved(),
+            )
+            .await;
         }
     }
 
@@ -250,25 +260,25 @@ impl StoreServer {
         &self,
         caller: &Caller,
         call: KvCall,
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        let _waits = self.reserve_slot()?;
-        let end = self.host.now() + patience;
+        let _slot = self.reserve_slot()?;
+        let deadline = self.host.now() + timeout;
         Some(if call.is_get() {
             self.read(caller, call.key(), self.host.now() + LEADER_TIMEOUT).await
         } else {
-            self.execute(caller, Entry::Call(call), end).await
+            self.execute(caller, Entry::Call(call), deadline).await
         })
     }
 
     /// Executes a command.
     pub(crate) async fn command(&self, caller: &Caller, command: Command) -> StoreResult<Answer> {
         if let Command::Do(operation) = &command
-            && let Err(why) = operation.check()
+            && let Err(error) = operation.check()
         {
-            return Ok(Err(why));
+            return Ok(Err(error));
         }
-        let _waits = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
+        let _slot = self.reserve_slot().ok_or_else(|| self.rejection_error())?;
         if let Command::Do(operation) = &command
             && operation.only_reads()
         {
@@ -289,12 +299,12 @@ impl StoreServer {
         match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
             Ok(EntryResult::Store(answer)) => Ok(answer),
             Ok(EntryResult::Call(_)) => unreachable!("a command returns `EntryResult::Store`"),
-            Err(why) => Err(to_client_error(why)),
+            Err(error) => Err(to_client_error(error)),
         }
     }
 
-    async fn read(&self, caller: &Caller, key: &str, end: Duration) -> Result<KvOutcome, RequestError> {
-        self.replica.catch_up(end).await.map(|()| self.value(caller, key))
+    async fn read(&self, caller: &Caller, key: &str, deadline: Duration) -> Result<KvOutcome, RequestError> {
+        self.replica.catch_up(deadline).await.map(|()| self.value(caller, key))
     }
 
     /// Like `read`, but returns `None` if another server has become the leader in the meantime.
@@ -302,9 +312,9 @@ impl StoreServer {
         &self,
         caller: &Caller,
         key: &str,
-        end: Duration,
+        deadline: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        match self.replica.wait_for_confirmation(end).await {
+        match self.replica.wait_for_confirmation(deadline).await {
             Ok(ConfirmedBy::AnotherServer) => None,
             confirmed => Some(confirmed.map(|_| self.value(caller, key))),
         }
@@ -318,9 +328,14 @@ impl StoreServer {
         KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) }
     }
 
-    async fn execute(&self, caller: &Caller, entry: Entry, end: Duration) -> Result<KvOutcome, RequestError> {
-        let not_applied = self.host.now() + LEADER_TIMEOUT;
-        match self.replica.execute_until(&self.encode(caller, entry), not_applied, end).await? {
+    async fn execute(
+        &self,
+        caller: &Caller,
+        entry: Entry,
+        deadline: Duration,
+    ) -> Result<KvOutcome, RequestError> {
+        let accept_by = self.host.now() + LEADER_TIMEOUT;
+        match self.replica.execute_until(&self.encode(caller, entry), accept_by, deadline).await? {
             EntryResult::Call(outcome) => Ok(outcome),
             EntryResult::Store(_) => unreachable!("a call returns `EntryResult::Call`"),
         }
@@ -330,12 +345,12 @@ impl StoreServer {
     /// leader. This prompts the leader to bring it up to date immediately.
     async fn announce(self) {
         let members = self.replica.raft().members().all();
-        let mut deaf: Vec<&Remote> =
-            self.others.values().filter(|one| members.contains(&one.server())).collect();
-        while !deaf.is_empty() && self.replica.raft().state().leader_id.is_none() {
-            for other in std::mem::take(&mut deaf) {
-                if !other.announce(self.me, self.host.now() + ANNOUNCE_INTERVAL).await {
-                    deaf.push(other);
+        let mut pending: Vec<&Remote> =
+            self.others.values().filter(|remote| members.contains(&remote.server())).collect();
+        while !pending.is_empty() && self.replica.raft().state().leader_id.is_none() {
+            for remote in std::mem::take(&mut pending) {
+                if !remote.announce(self.me, self.host.now() + ANNOUNCE_INTERVAL).await {
+                    pending.push(remote);
                 }
             }
             self.host.sleep_until(self.host.now() + ANNOUNCE_INTERVAL).await;

@@ -15,7 +15,7 @@ pub(crate) fn mode(cluster: &str) -> Option<UnsafeMode> {
 
 /// Checks that this program may run servers of a cluster with this name.
 pub(crate) fn check(cluster: &str) -> Result<(), StartError> {
-    let why = match (mode(cluster), UnsafeMode::is_allowed()) {
+    let message = match (mode(cluster), UnsafeMode::is_allowed()) {
         (Some(_), true) | (None, false) => return Ok(()),
         (Some(_), false) => format!(
             "cluster `{cluster}` is for teaching and deliberately loses data; run it with `kvserver-lesson`, or \
@@ -28,5 +28,5 @@ pub(crate) fn check(cluster: &str) -> Result<(), StartError> {
             UnsafeMode::EarlyVote
         ),
     };
-    Err(StartError::Other(why))
+    Err(StartError::Other(message))
 }

@@ -23,19 +23,19 @@ impl Service {
     /// Selects the service that a server runs. An existing cluster keeps its service. A new cluster uses the one in the
     /// settings, or the one that the other servers run.
     pub(crate) fn choose(
-        wanted: Option<Service>,
+        configured: Option<Service>,
         known: Option<Service>,
-        follows: Option<Service>,
+        peer_service: Option<Service>,
     ) -> Service {
-        known.or(wanted).or(follows).unwrap_or_default()
+        known.or(configured).or(peer_service).unwrap_or_default()
     }
 
     /// Returns an error if the settings ask for a different service.
-    pub(crate) fn check(self, wanted: Option<Service>) -> Result<(), StartError> {
-        match wanted.filter(|wanted| *wanted != self) {
+    pub(crate) fn check(self, configured: Option<Service>) -> Result<(), StartError> {
+        match configured.filter(|configured| *configured != self) {
             None => Ok(()),
-            Some(wanted) => Err(StartError::Other(format!(
-                "the cluster runs the `{self}` service, but the settings select `{wanted}`; remove `--service`"
+            Some(configured) => Err(StartError::Other(format!(
+                "the cluster runs the `{self}` service, but the settings select `{configured}`; remove `--service`"
             ))),
         }
     }
@@ -50,14 +50,19 @@ impl fmt::Display for Service {
     }
 }
 
-impl FromStr for Service {
-    type Err = String;
+/// The error for a name that is neither `store` nor `lab`.
+#[derive(Debug, thiserror::Error)]
+#[error("unknown service `{0}`; expected store or lab")]
+pub struct UnknownService(String);
 
-    fn from_str(text: &str) -> Result<Service, String> {
+impl FromStr for Service {
+    type Err = UnknownService;
+
+    fn from_str(text: &str) -> Result<Service, UnknownService> {
         match text.trim().to_ascii_lowercase().as_str() {
             "store" => Ok(Service::Store),
             "lab" => Ok(Service::Lab),
-            other => Err(format!("unknown service `{other}`; expected store or lab")),
+            other => Err(UnknownService(other.to_owned())),
         }
     }
 }

@@ -76,18 +76,19 @@ pub(crate) fn require_snapshot(dir: &DataDir, me: Server) -> io::Result<()> {
 /// Like [`read_cluster`], for use by the operation that set this marker.
 pub(crate) fn read_marked_cluster(
     dir: &DataDir,
-    goes_on: Option<Marker>,
+    in_progress: Option<Marker>,
 ) -> io::Result<Option<(Vec<Server>, Service)>> {
-    let marks = [Marker::Restoring, Marker::Recovering].into_iter().filter(|mark| Some(*mark) != goes_on);
-    if let Some(mark) = marks.into_iter().find(|mark| mark.is_set(dir)) {
-        return Err(io::Error::other(mark.advice()));
+    let mut markers =
+        [Marker::Restoring, Marker::Recovering].into_iter().filter(|marker| Some(*marker) != in_progress);
+    if let Some(marker) = markers.find(|marker| marker.is_set(dir)) {
+        return Err(io::Error::other(marker.advice()));
     }
     let Some(text) = dir.read(MEMBERS_FILE)? else { return Ok(None) };
-    let bad = || dir.bad_line(MEMBERS_FILE, &text);
+    let bad_line = || dir.bad_line(MEMBERS_FILE, &text);
     let (names, service) = text.trim_end().split_once('\n').unwrap_or((&text, "lab"));
     let service = service.split_whitespace().next().unwrap_or_default();
-    let names = names.split(',').map(|name| name.trim().parse().map_err(|_| bad()));
-    Ok(Some((names.collect::<Result<_, _>>()?, service.parse().map_err(|_| bad())?)))
+    let names = names.split(',').map(|name| name.trim().parse().map_err(|_| bad_line()));
+    Ok(Some((names.collect::<Result<_, _>>()?, service.parse().map_err(|_| bad_line())?)))
 }
 
 /// Stores a cluster's initial members, its service, and its internal name if that differs from the configured one.

@@ -42,7 +42,7 @@ impl DataView for Machine {
         self.keys().get(key).cloned().unwrap_or_default()
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool) {
         // All keys of this service are valid UTF-8.
         let (Ok(prefix), Ok(after)) =
             (std::str::from_utf8(prefix), after.map(std::str::from_utf8).transpose())
@@ -55,7 +55,7 @@ impl DataView for Machine {
         };
         let pairs = self.keys().range::<str, _>((from, Bound::Unbounded));
         for (key, value) in pairs.take_while(|(key, _)| key.starts_with(prefix)) {
-            if !take(Pair { key: key.into(), value: value.into(), ..Pair::default() }) {
+            if !visit(Pair { key: key.into(), value: value.into(), ..Pair::default() }) {
                 return;
             }
         }
@@ -71,8 +71,8 @@ impl DataView for StoreMachine {
         self.text(key)
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
-        self.store.scan(&keys_after(prefix, after)).all(take);
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, visit: &mut dyn FnMut(Pair) -> bool) {
+        self.store.scan(&keys_after(prefix, after)).all(visit);
     }
 
     fn count(&self) -> u64 {
@@ -85,10 +85,10 @@ impl DataView for StoreMachine {
 }
 
 fn keys_after(prefix: &[u8], after: Option<&[u8]>) -> Keys {
-    let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
+    let keys = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
     match after {
-        Some(after) if after >= prefix => all.after(after),
-        _ => all,
+        Some(after) if after >= prefix => keys.after(after),
+        _ => keys,
     }
 }
 
@@ -98,28 +98,31 @@ pub(crate) fn pairs_at(
     prefix: &[u8],
     after: Option<&[u8]>,
     revision: Revision,
-    how: ReadInfo,
+    read_info: ReadInfo,
 ) -> Result<Pairs, Refusal> {
-    let (mut rest, mut bytes) = (store.scan_at(&keys_after(prefix, after), revision)?.peekable(), 0);
+    let mut rest = store.scan_at(&keys_after(prefix, after), revision)?.peekable();
+    let mut bytes = 0;
     let mut pairs = Vec::new();
     while let Some(pair) = rest.next_if(|_| bytes < MAX_PAGE_BYTES) {
         bytes += size_of::<Pair>() + pair.key.len() + pair.value.len();
         pairs.push(pair);
     }
-    Ok(Pairs { pairs, more: rest.peek().is_some(), revision, how })
+    Ok(Pairs { pairs, more: rest.peek().is_some(), revision, how: read_info })
 }
 
-/// Returns the next pairs that satisfy `shown`: at most `limit` pairs, totalling about one page. Also returns whether
+/// Returns the next pairs that satisfy `is_visible`: at most `limit` pairs, totalling about one page. Also returns whether
 /// there are more.
 fn take_page(
     machine: &dyn DataView,
     (prefix, after): (&[u8], Option<&[u8]>),
     limit: u32,
-    shown: impl Fn(&Pair) -> bool,
+    is_visible: impl Fn(&Pair) -> bool,
 ) -> (Vec<Pair>, bool) {
-    let (mut pairs, mut bytes, mut more) = (Vec::new(), 0, false);
+    let mut pairs = Vec::new();
+    let mut bytes = 0;
+    let mut more = false;
     machine.scan(prefix, after, &mut |pair| {
-        if !shown(&pair) {
+        if !is_visible(&pair) {
             return true;
         }
         more = pairs.len() >= limit as usize || bytes >= MAX_PAGE_BYTES;
@@ -138,10 +141,10 @@ pub(crate) fn pairs(
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: u32,
-    how: ReadInfo,
+    read_info: ReadInfo,
 ) -> Pairs {
     let (pairs, more) = take_page(machine, (prefix, after), limit, |_| true);
-    Pairs { pairs, more, revision: machine.revision(), how }
+    Pairs { pairs, more, revision: machine.revision(), how: read_info }
 }
 
 /// Like [`pairs`], but for clients that do not use revisions. Omits pairs that are not text, because writing them back
@@ -151,11 +154,15 @@ pub(crate) fn page(
     prefix: &str,
     after: Option<&str>,
     limit: u32,
-    how: ReadInfo,
+    read_info: ReadInfo,
 ) -> Page {
     let range = (prefix.as_bytes(), after.map(str::as_bytes));
     let (pairs, more) =
         take_page(machine, range, limit, |pair| pair.text().is_some_and(|(_, value)| !value.is_empty()));
     let texts = pairs.iter().filter_map(Pair::text);
-    Page { keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(), more, how }
+    Page {
+        keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        more,
+        how: read_info,
+    }
 }

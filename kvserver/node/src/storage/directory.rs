@@ -28,7 +28,8 @@ impl DataDir {
     }
 
     pub(crate) fn open_log(&self, settings: &Settings) -> Result<Wal, StartError> {
-        let (identity, options) = (settings.identity()?, settings.wal_options());
+        let identity = settings.identity()?;
+        let options = settings.wal_options();
         Ok(match &self.host {
             Some(host) => Wal::open_simulated(self.folder.clone(), &identity, &options, host)?,
             None => Wal::open(self.folder.path(""), &identity, options)?,
@@ -41,7 +42,7 @@ impl DataDir {
     }
 
     pub(crate) fn exists(&self, name: &str) -> bool {
-        self.names().is_ok_and(|names| names.iter().any(|found| found == name))
+        self.names().is_ok_and(|names| names.iter().any(|existing| existing == name))
     }
 
     /// Returns the text of a small file, or `None` if it does not exist.

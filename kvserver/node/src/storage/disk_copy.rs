@@ -18,16 +18,17 @@ pub(crate) struct DiskCopy(RefCell<Option<Rc<(DiskMachine, Index)>>>);
 impl DiskCopy {
     /// Reads the disk on the first call. The result remains valid, because nothing is added while there is no leader.
     pub(crate) async fn get(&self, wal: &Wal) -> io::Result<Rc<(DiskMachine, Index)>> {
-        if let Some(known) = &*self.0.borrow() {
-            return Ok(known.clone());
+        if let Some(cached) = &*self.0.borrow() {
+            return Ok(cached.clone());
         }
-        let (disk, snapshots) = (wal.reader(), wal.snapshots());
-        let reading = labrpc::system::run_blocking(move || {
+        let disk = wal.reader();
+        let snapshots = wal.snapshots();
+        let read = labrpc::system::run_blocking(move || -> io::Result<_> {
             let saved = disk.read().map_err(io::Error::other)?;
             let index = saved.log.last_index();
             Ok((rebuild_machine(&saved, index, &snapshots)?, index))
         });
-        let read = Rc::new(reading.await.and_then(|read| read)?);
+        let read = Rc::new(read.await??);
         self.0.replace(Some(read.clone()));
         Ok(read)
     }

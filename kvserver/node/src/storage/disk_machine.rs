@@ -35,9 +35,10 @@ pub(crate) struct NextSnapshot(pub(crate) Rc<RefCell<Option<(Snap, DiskMachine)>
 impl NextSnapshot {
     /// Removes the machine, and returns it if it belongs to the snapshot that Raft delivers.
     pub(crate) fn take(&self, snap: &Snap) -> Option<DiskMachine> {
-        let (ready, machine) = self.0.take()?;
+        let (expected, machine) = self.0.take()?;
         // Raft strips the membership from the data before it delivers a snapshot.
-        ((ready.index, ready.term, split_snapshot(&ready.data).1) == (snap.index, snap.term, &snap.data))
+        ((expected.index, expected.term, split_snapshot(&expected.data).1)
+            == (snap.index, snap.term, &snap.data))
             .then_some(machine)
     }
 }
@@ -45,21 +46,21 @@ impl NextSnapshot {
 /// Migrates the state of the lab service to the store at this entry.
 pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
     let revision = read_migration_entry(entry).expect("the first entry of the store is the migration entry");
-    let earlier = kvserver::save(&machine);
+    let snapshot = kvserver::save(&machine);
     // Drop the old machine early, because there are already two copies of the data in memory.
     drop(machine);
     // Before it proposed the migration entry, the leader checked that all members can migrate.
-    StoreMachine::migrate(&earlier, revision).expect("the machine's state is in the released format")
+    StoreMachine::migrate(&snapshot, revision).expect("the machine's state is in the released format")
 }
 
 impl DiskMachine {
     /// Loads the machine from a snapshot.
     pub(crate) fn load(snapshots: &Snapshots, descriptor: &Descriptor) -> io::Result<DiskMachine> {
-        let mut from = BufReader::new(snapshots.open(descriptor)?);
-        if !is_store_snapshot(from.fill_buf()?) {
+        let mut reader = BufReader::new(snapshots.open(descriptor)?);
+        if !is_store_snapshot(reader.fill_buf()?) {
             return Ok(DiskMachine::Lab(kvserver::load(&snapshots.read(descriptor)?)));
         }
-        let log = crate::replication::load(from)?;
+        let log = crate::replication::load(reader)?;
         // If the log contained only Raft's internal entries, either service can continue from it.
         Ok(if log.is_new() { DiskMachine::New } else { DiskMachine::Store(Box::new(log)) })
     }

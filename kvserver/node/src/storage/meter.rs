@@ -35,24 +35,24 @@ impl Meter {
 
     /// Called when the log has changed.
     pub(crate) fn record_write(&self, change: &Change) {
-        let mut written = self.pending_writes.borrow_mut();
+        let mut pending = self.pending_writes.borrow_mut();
         if self.is_leader.get() {
-            written.push_back((change.from + change.entries.len() as Index - 1, Instant::now()));
+            pending.push_back((change.from + change.entries.len() as Index - 1, Instant::now()));
         } else {
-            written.clear();
+            pending.clear();
         }
     }
 
     /// Called when an entry has been executed.
-    pub(crate) fn record_execution(&self, index: Index, kind: Kind, began: Instant) {
+    pub(crate) fn record_execution(&self, index: Index, kind: Kind, started_at: Instant) {
         let now = Instant::now();
-        self.metrics.record_apply(kind, now - began);
-        let mut written = self.pending_writes.borrow_mut();
-        while let Some((last, at)) = written.front().copied()
+        self.metrics.record_apply(kind, now - started_at);
+        let mut pending = self.pending_writes.borrow_mut();
+        while let Some((last, written_at)) = pending.front().copied()
             && last <= index
         {
-            written.pop_front();
-            self.metrics.record_commit(now - at);
+            pending.pop_front();
+            self.metrics.record_commit(now - written_at);
         }
     }
 }

@@ -39,22 +39,22 @@ impl Origin {
     fn parse(text: &str) -> Result<Origin, &str> {
         let mut origin = Origin::default();
         for line in text.lines() {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let known = match &words[..] {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let parsed = match &fields[..] {
                 ["file", name, inode, born] => {
                     inode.parse().ok().zip(born.parse().ok()).map(|(inode, born)| {
                         origin.files.push(((*name).to_owned(), FileId { inode, born }));
                     })
                 }
-                ["start", start, drawn] => {
-                    start.parse().ok().zip(u64::from_str_radix(drawn, 16).ok()).map(|start| {
+                ["start", start, nonce] => {
+                    start.parse().ok().zip(u64::from_str_radix(nonce, 16).ok()).map(|start| {
                         origin.starts.push(start);
                     })
                 }
                 ["stopped", start] => start.parse().ok().map(|start| origin.stopped = Some(start)),
                 _ => None,
             };
-            known.ok_or(line)?;
+            parsed.ok_or(line)?;
         }
         Ok(origin)
     }
@@ -62,7 +62,7 @@ impl Origin {
     fn encode(&self) -> String {
         let files =
             self.files.iter().map(|(name, FileId { inode, born })| format!("file {name} {inode} {born}\n"));
-        let starts = self.starts.iter().map(|(start, drawn)| format!("start {start} {drawn:016x}\n"));
+        let starts = self.starts.iter().map(|(start, nonce)| format!("start {start} {nonce:016x}\n"));
         files.chain(starts).chain(self.stopped.map(|start| format!("stopped {start}\n"))).collect()
     }
 
@@ -83,9 +83,9 @@ impl Origin {
 
     /// Whether the identity of any file in the directory has changed.
     fn is_copied(&self, dir: &DataDir) -> io::Result<bool> {
-        for (name, before) in &self.files {
+        for (name, recorded) in &self.files {
             // Old segments are deleted. On a file system without stable inodes, only the other servers can detect a copy.
-            if if_found(dir.folder.identity(name))?.flatten().is_some_and(|now| now != *before) {
+            if if_found(dir.folder.identity(name))?.flatten().is_some_and(|current| current != *recorded) {
                 return Ok(true);
             }
         }
@@ -95,7 +95,8 @@ impl Origin {
 
 /// Refuses a copied data directory.
 pub(crate) fn check(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
-    let (folder, me) = (&settings.data, settings.me);
+    let folder = &settings.data;
+    let me = settings.me;
     let origin = Origin::read(dir).map_err(failed_to("read the origin of the data directory"))?;
     if !origin.is_copied(dir).map_err(failed_to("check whether the data directory is a copy"))? {
         return Ok(());
@@ -130,17 +131,17 @@ pub(crate) fn record_clean_shutdown(dir: &DataDir) -> io::Result<()> {
 
 /// See [`adopt`](crate::adopt).
 pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
-    let (folder, me) = (&settings.data, settings.me);
-    let shown = folder.display();
+    let folder = settings.data.display();
+    let me = settings.me;
     let mut origin = Origin::read(dir).map_err(failed_to("read the origin of the data directory"))?;
     if !origin.is_copied(dir).map_err(failed_to("check whether the data directory is a copy"))? {
-        return Err(StartError::Other(format!("{shown} is not a copy; start {me} with `kvserver run`")));
+        return Err(StartError::Other(format!("{folder} is not a copy; start {me} with `kvserver run`")));
     }
     // An earlier version, which does not update this file, may have run since then.
     let last = raft_wal::incarnation(&*dir.folder)?;
     if origin.stopped != Some(last) {
         return Err(StartError::Other(format!(
-            "{shown} was copied while {me} was running or after it had crashed, so acknowledged writes may be \
+            "{folder} was copied while {me} was running or after it had crashed, so acknowledged writes may be \
              missing. If the original can still be started, start it, stop it, and copy it again. If a majority of \
              the cluster is running, replace {me} with a new server, which needs a new ID, an empty data directory \
              and `--cluster-replace {me}`. Otherwise run `kvserver recover`"
@@ -148,8 +149,8 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
     }
     let files = std::mem::take(&mut origin.files);
     for (name, _) in files.into_iter().filter(|(name, _)| name != FILE) {
-        let now = if_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
-        origin.files.extend(now.flatten().map(|now| (name, now)));
+        let current = if_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
+        origin.files.extend(current.flatten().map(|current| (name, current)));
     }
     origin.write(dir).map_err(failed_to("write to the data directory"))
 }

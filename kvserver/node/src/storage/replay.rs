@@ -28,9 +28,9 @@ pub(crate) struct NodeStore {
 
 /// Returns the index of the first migration entry among these entries, which start at index `from`; 0 if there is none.
 fn find_migration_entry(from: Index, entries: &[Entry]) -> Index {
-    let is_mark =
+    let is_migration =
         |entry: &Entry| entry.command.as_ref().is_some_and(|entry| read_migration_entry(entry).is_some());
-    entries.iter().position(is_mark).map_or(0, |place| from + place as Index)
+    entries.iter().position(is_migration).map_or(0, |index| from + index as Index)
 }
 
 /// Returns the index of the migration entry in a log; 0 if there is none.
@@ -48,22 +48,26 @@ pub(crate) fn replay_committed(
     meter: Rc<Meter>,
 ) -> io::Result<(NodeStore, Option<(Snap, DiskMachine)>)> {
     let base = saved.log.base().0;
-    let (committed, mark) =
-        (wal.committed_at_open().min(saved.log.last_index()), migration_entry_index(&saved.log));
+    let committed = wal.committed_at_open().min(saved.log.last_index());
+    let migration_index = migration_entry_index(&saved.log);
     // When a trace is being written, the judge needs to see every entry.
-    let least = if mark <= committed && trailing < u64::MAX { mark.max(base) } else { base };
-    let upto = committed.saturating_sub(trailing).max(least);
+    let min_index =
+        if migration_index <= committed && trailing < u64::MAX { migration_index.max(base) } else { base };
+    let upto = committed.saturating_sub(trailing).max(min_index);
     let machine = if upto > 0 { Some(rebuild_machine(&saved, upto, &wal.snapshots())?) } else { None };
     if upto > base {
         let term = saved.log.term_at(upto).unwrap_or(0);
-        let told = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
-        let members = saved.log.members_at(upto).map(|(_, members)| members.clone()).or(told);
+        let snapshot_members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
+        let members = saved.log.members_at(upto).map(|(_, members)| members.clone()).or(snapshot_members);
         saved.log.compact((upto, term));
         // This snapshot has no file, so it holds only the membership and no data.
         saved.snap = Some(Snap { index: upto, term, data: with_members(members.as_ref(), Vec::new()) });
     }
-    let first = saved.snap.clone().zip(machine);
-    Ok((NodeStore { wal, saved: Some(saved), meter, migration_index: Rc::new(Cell::new(mark)) }, first))
+    let snapshot = saved.snap.clone().zip(machine);
+    Ok((
+        NodeStore { wal, saved: Some(saved), meter, migration_index: Rc::new(Cell::new(migration_index)) },
+        snapshot,
+    ))
 }
 
 impl Store for NodeStore {
@@ -82,11 +86,13 @@ impl Store for NodeStore {
     }
 
     fn sync(&mut self) -> labrpc::LocalBoxFuture<'static, io::Result<()>> {
-        let (sync, meter, began) = (self.wal.sync(), self.meter.clone(), Instant::now());
+        let sync = self.wal.sync();
+        let meter = self.meter.clone();
+        let started_at = Instant::now();
         Box::pin(async move {
-            let synced = sync.await;
-            meter.metrics.record_fsync(began.elapsed());
-            synced
+            let result = sync.await;
+            meter.metrics.record_fsync(started_at.elapsed());
+            result
         })
     }
 

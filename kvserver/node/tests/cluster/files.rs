@@ -26,7 +26,8 @@ fn a_directory_is_recovered_adopted_and_restored() {
     assert!(!settings.data.exists());
 
     cluster.start_node(1);
-    let (mut backup, mut next) = (Vec::new(), None);
+    let mut backup = Vec::new();
+    let mut next = None;
     block_on(async {
         let mut client = cluster.client().client(Patience::default()).await.expect("the server answers");
         for key in ["a", "b", "c"] {
@@ -54,11 +55,11 @@ fn a_directory_is_recovered_adopted_and_restored() {
     fs::remove_dir_all(&settings.data).expect("the directory can be deleted");
     assert_eq!(restore(&settings, &*backup).expect("the data directory is empty"), 3);
     // Operators may have stored other files in the directory.
-    let own = settings.data.join("restored-backup-of-monday");
-    fs::create_dir(&own).expect("the directory can be created");
+    let unrelated = settings.data.join("restored-backup-of-monday");
+    fs::create_dir(&unrelated).expect("the directory can be created");
     cluster.start_node(1);
     cluster.wait_until_ready();
     let read = block_on(cluster.node(1).client().read(context(), "c".to_owned(), Consistency::Strong));
     assert_eq!(read.expect("the server is running").expect("it leads").value, "x");
-    assert!(own.exists());
+    assert!(unrelated.exists());
 }

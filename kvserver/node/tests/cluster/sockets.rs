@@ -15,9 +15,9 @@ fn a_server_speaks_both_http_versions_and_probes_idle_connections() {
 }
 
 fn assert_values_written_as_json_can_be_read_over_grpc(address: SocketAddr) {
-    let wrote =
+    let response =
         json(address, "kv/put", &value!({"key": "YQ", "value": "Yg==", "prevKv": true, "lease": null}));
-    assert_eq!(wrote.expect("the write succeeds")["header"]["revision"], "2");
+    assert_eq!(response.expect("the write succeeds")["header"]["revision"], "2");
     let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
     let read: RangeResponse = block_on(async {
         Client::connect(address).await.call("etcdserverpb.KV/Range", &range).await.expect("the read succeeds")
@@ -27,7 +27,7 @@ fn assert_values_written_as_json_can_be_read_over_grpc(address: SocketAddr) {
     let sorted =
         value!({"key": "AA==", "range_end": "AA==", "sortTarget": "VALUE", "sort_order": 2, "limit": "1"});
     assert_eq!(json(address, "kv/range", &sorted).expect("the read succeeds")["kvs"][0]["key"], "YQ==");
-    for (wrong, error) in [
+    for (request, error) in [
         (value!({"key": ""}), "etcdserver: key is not provided"),
         (
             value!({"key": "YQ==", "sort_order": "UP"}),
@@ -36,7 +36,7 @@ fn assert_values_written_as_json_can_be_read_over_grpc(address: SocketAddr) {
         (value!({"key": "*"}), "invalid base64 `*`: Invalid symbol 42, offset 0."),
         (value!({"key": "YQ==", "limit": "many"}), "invalid number \"many\"; expected a 64-bit integer"),
     ] {
-        assert_eq!(json(address, "kv/range", &wrong), Err((3, error.to_owned())));
+        assert_eq!(json(address, "kv/range", &request), Err((3, error.to_owned())));
     }
 }
 

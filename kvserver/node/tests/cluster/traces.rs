@@ -36,13 +36,13 @@ impl Sink for Records {
     }
 }
 
-/// Sends gets to every server from nine clients, beginning with `first_id`, while `meanwhile` runs.
+/// Sends gets to every server from nine clients, beginning with `first_id`, while `action` runs.
 fn send_gets(
     servers: &kv_testing::Cluster,
     records: &Rc<Records>,
     first_id: u32,
     credentials: Option<Credentials>,
-    meanwhile: impl AsyncFnOnce(&Cluster),
+    action: impl AsyncFnOnce(&Cluster),
 ) {
     let is_done = Cell::new(false);
     block_on(async {
@@ -60,11 +60,11 @@ fn send_gets(
                 while client.get("key").await.is_err() {}
             }
         });
-        let other = async {
-            meanwhile(&cluster).await;
+        let action = async {
+            action(&cluster).await;
             is_done.set(true);
         };
-        join(join_all(clients), other).await;
+        join(join_all(clients), action).await;
     });
 }
 
@@ -76,17 +76,19 @@ fn the_trace_files_prove_every_get() {
     let records = Rc::new(Records::default());
     send_gets(&servers, &records, 1, None, replace_leaders);
     send_gets(&servers, &records, 11, Some(Credentials::Password(root(), password())), enable_logins);
-    let (mut records, mut header) = (records.0.take(), None);
+    let mut records = records.0.take();
+    let mut header = None;
     for server in 1..=3 {
         servers.stop(server);
         let trace = fs::read(servers.data(server).with_extension("trace-1.jsonl")).expect("a trace");
-        let (own, mut reader) = Reader::open(&trace[..]).expect("a header");
-        header = Some(own);
+        let (server_header, mut reader) = Reader::open(&trace[..]).expect("a header");
+        header = Some(server_header);
         records.extend(std::iter::from_fn(|| reader.next_record()).map(|next| next.expect("a record").1));
     }
     records.retain(|record| !matches!(record.event, Event::RunEnd { .. }));
     records.sort_by_key(|record| (record.t_ns, record.at));
-    let (at, t_ns) = (Stamp { node: Node::Run, inc: 1, seq: 1 }, records[records.len() - 1].t_ns);
+    let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
+    let t_ns = records[records.len() - 1].t_ns;
     let event = Event::RunEnd { records: records.len() as u64, completed: true };
     records.push(Record { at, t_ns, event, state: None, cause: None, clock: None });
     let mut judge = Offline::merging(&header.expect("three traces"));
@@ -101,8 +103,8 @@ async fn replace_leaders(cluster: &Cluster) {
     let mut transfers = 0;
     while transfers < 20 {
         let to = Some(Server(transfers % 3 + 1));
-        let done = cluster.request(async |node| node.transfer(context(), to).await).await;
-        transfers += u8::from(matches!(done, Ok(Ok(_))));
+        let result = cluster.request(async |node| node.transfer(context(), to).await).await;
+        transfers += u8::from(matches!(result, Ok(Ok(_))));
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -1,17 +1,19 @@
 //! A simulated cluster of replicated stores.
 
 use kv_node::replication::{
-    EntryResult, Leases, Log, LogEntry, Machine, Replica, ReplicaRpc, SERVICE, StoreMachine, StoreRpc, load,
-    save,
+    Entry, EntryResult, Leases, Log, LogEntry, Machine, Replica, ReplicaRpc, RequestError, SERVICE,
+    StoreMachine, StoreRpc, load, save,
 };
+use kv_store::{Command, Operation, Put, Store};
 use labrpc::schema::Node;
-use labrpc::{End, Host, ServiceHandler};
-use labrpc_sim::Sim;
+use labrpc::{End, Host, ServiceHandler, encode};
+use labrpc_sim::{Options, Outcome, Sim};
 use raft::core::{Config, Durability, Index, Server, Snap};
 use raft::{Raft, RaftRpc};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 const RAFT: &str = "raft";
 const STORE: &str = "store";
@@ -43,9 +45,9 @@ impl Machine for RecordingStore {
     }
 
     fn restore(log: &mut Log<RecordingStore>, snap: &Snap) {
-        let Log { machine, executed: once, applied } = load(&snap.data[..]).expect("the snapshot is valid");
+        let Log { machine, executed, applied } = load(&snap.data[..]).expect("the snapshot is valid");
         log.machine.machine = machine;
-        (log.executed, log.applied) = (once, applied);
+        (log.executed, log.applied) = (executed, applied);
     }
 }
 
@@ -70,8 +72,31 @@ pub(crate) struct Cluster {
     running: Rc<RefCell<BTreeMap<Server, RunningServer>>>,
 }
 
+/// Runs a test on a new cluster, and returns its result.
+pub(crate) fn simulate<T: 'static>(seed: u64, size: u8, test: impl AsyncFnOnce(Cluster) -> T + 'static) -> T {
+    let sim = Sim::new(seed, Options { record: false, ..Options::default() });
+    let result = Rc::new(RefCell::new(None));
+    let (outcome, _) = sim.run({
+        let sim = sim.clone();
+        let result = result.clone();
+        async move { drop(result.replace(Some(test(Cluster::start(sim, size)).await))) }
+    });
+    assert_eq!(outcome, Outcome::Completed, "seed {seed}");
+    result.take().expect("the test has completed")
+}
+
+pub(crate) fn put(key: &[u8], value: &str) -> Operation {
+    Operation::Put(Put { key: key.into(), value: Some(value.into()), lease: Some(0), previous: false })
+}
+
+impl RunningServer {
+    pub(crate) fn with_store<T>(&self, f: impl FnOnce(&Store) -> T) -> T {
+        self.replica.with_machine(|machine| f(&machine.machine.store))
+    }
+}
+
 impl Cluster {
-    pub(crate) fn start(sim: Sim, count: u8) -> Cluster {
+    fn start(sim: Sim, count: u8) -> Cluster {
         let servers: Vec<Server> = (1..=count).map(Server).collect();
         let cluster = Cluster { sim, servers, executed: Rc::default(), running: Rc::default() };
         cluster.servers.iter().for_each(|server| cluster.start_server(*server));
@@ -117,6 +142,22 @@ impl Cluster {
         self.running.borrow_mut().insert(me, RunningServer { replica, leases });
     }
 
+    /// Returns a server that must be running.
+    pub(crate) fn running(&self, server: Server) -> RunningServer {
+        self.server(server).expect("the server is running")
+    }
+
+    /// Executes a command on a running server.
+    pub(crate) async fn execute(
+        &self,
+        server: Server,
+        command: Command,
+        end: Duration,
+    ) -> Result<EntryResult, RequestError> {
+        let command = encode(&Entry::Asked(command));
+        self.sim.on(server.into(), self.running(server).replica.execute(&command, end)).await
+    }
+
     /// Returns a server if it is running.
     pub(crate) fn server(&self, server: Server) -> Option<RunningServer> {
         self.running.borrow().get(&server).filter(|_| self.sim.is_up(server.into())).cloned()
@@ -131,16 +172,17 @@ impl Cluster {
 /// Periodically takes snapshots, which truncate the server's log.
 async fn take_snapshots(host: Rc<dyn Host>, replica: Replica<RecordingStore>) {
     loop {
-        host.sleep_until(host.now() + std::time::Duration::from_millis(100)).await;
+        host.sleep_until(host.now() + Duration::from_millis(100)).await;
         if replica.raft().live_bytes() > SNAPSHOT_THRESHOLD {
             let (index, data) = replica.with_log(|log| {
-                let (once, applied) = (log.executed.clone(), log.applied);
+                let executed = log.executed.clone();
+                let applied = log.applied;
                 // `save` needs a `Log<StoreMachine>`, so the inner machine is moved out temporarily.
-                let mut lent =
-                    Log { machine: std::mem::take(&mut log.machine.machine), executed: once, applied };
+                let mut store_log =
+                    Log { machine: std::mem::take(&mut log.machine.machine), executed, applied };
                 let mut data = Vec::new();
-                save(&mut lent, &mut data).expect("writing to memory does not fail");
-                log.machine.machine = lent.machine;
+                save(&mut store_log, &mut data).expect("writing to memory does not fail");
+                log.machine.machine = store_log.machine;
                 (applied.0, data)
             });
             replica.raft().snapshot(index, data);

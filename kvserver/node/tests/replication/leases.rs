@@ -1,14 +1,11 @@
 //! Leases last at least as long as their holder was promised, and expire if they are not renewed.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, simulate};
 use crate::history::{inject_faults, ms};
 use futures::future::{join, join_all};
 use kv_node::replication::{Entry, EntryResult};
 use kv_store::*;
 use labrpc::encode;
-use labrpc_sim::{Options, Outcome, Sim};
-use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 const TTL_SECONDS: i64 = 1;
@@ -17,21 +14,23 @@ const CLIENTS: usize = 200;
 /// Grants a lease, attaches a key to it, and renews it for a while. Returns the earliest time at which the lease may
 /// expire, if it was granted.
 async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
-    let mut chance = fastrand::Rng::with_seed(cluster.sim.seed() * 100 + id as u64);
-    let (mut holds, mut is_granted) = (Duration::ZERO, false);
+    let mut rng = fastrand::Rng::with_seed(cluster.sim.seed() * 100 + id as u64);
+    let mut promised_until = Duration::ZERO;
+    let mut is_granted = false;
     let key: Bytes = (&format!("{id}")).into();
     for _ in 0..30 {
-        cluster.sim.sleep(ms(chance.u64(50..500))).await;
-        let server = cluster.servers[chance.usize(..3)];
+        cluster.sim.sleep(ms(rng.u64(50..500))).await;
+        let server = cluster.servers[rng.usize(..3)];
         let Some(running) = cluster.server(server) else { continue };
-        let (from, end) = (cluster.sim.now(), cluster.sim.now() + ms(400));
+        let start = cluster.sim.now();
+        let end = cluster.sim.now() + ms(400);
         if is_granted {
             let renewed = cluster.sim.on(server.into(), running.leases.renew(vec![id], end)).await;
             match renewed.as_deref() {
-                Ok([TTL_SECONDS]) => holds = from + Duration::from_secs(1),
+                Ok([TTL_SECONDS]) => promised_until = start + Duration::from_secs(1),
                 Ok([0]) => {
-                    assert!(cluster.sim.now() >= holds, "lease {id} expired too early");
-                    return holds;
+                    assert!(cluster.sim.now() >= promised_until, "lease {id} expired too early");
+                    return promised_until;
                 }
                 _ => {}
             }
@@ -43,86 +42,67 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
             let granted = cluster.sim.on(server.into(), running.replica.execute(&grant, end)).await;
             is_granted = matches!(granted, Ok(EntryResult::Store(Ok(_))));
             if is_granted {
-                holds = from + Duration::from_secs(1);
+                promised_until = start + Duration::from_secs(1);
                 let _ = cluster.sim.on(server.into(), running.replica.execute(&put, end)).await;
             }
         }
         // No server may delete the key before that time.
-        let ended = cluster.servers.iter().filter_map(|server| cluster.server(*server)).any(|running| {
-            let past = running
-                .replica
-                .with_machine(|machine| machine.machine.store.events(&Keys::One(key.clone()), 2, usize::MAX));
-            past.expect("the history has not been compacted")
-                .0
-                .iter()
-                .any(|event| matches!(event, Event::Delete(..)))
+        let is_deleted = cluster.servers.iter().filter_map(|server| cluster.server(*server)).any(|running| {
+            let history = running.with_store(|store| store.events(&Keys::One(key.clone()), 2, usize::MAX));
+            let (events, _) = history.expect("the history has not been compacted");
+            events.iter().any(|event| matches!(event, Event::Delete(..)))
         });
         assert!(
-            !ended || cluster.sim.now() >= holds,
+            !is_deleted || cluster.sim.now() >= promised_until,
             "seed {}: the key of lease {id} was deleted",
             cluster.sim.seed()
         );
     }
-    holds
+    promised_until
 }
 
 #[test]
 fn a_lease_lasts_as_long_as_promised_and_then_expires() {
     for seed in 0..60 {
-        let sim = Sim::new(seed, Options { record: false, ..Options::default() });
-        let world = sim.clone();
-        let (outcome, _) = sim.run(async move {
-            let cluster = Cluster::start(world, 3);
+        simulate(seed, 3, async move |cluster| {
             let holders = (1..=5).map(|id| hold_lease(cluster.clone(), id));
-            let (holds, ()) = join(join_all(holders), inject_faults(cluster.clone())).await;
+            let (promised_until, ()) = join(join_all(holders), inject_faults(cluster.clone())).await;
             assert!(
-                holds.iter().any(|holds| *holds > ms(3_000)),
+                promised_until.iter().any(|promised_until| *promised_until > ms(3_000)),
                 "seed {seed}: no client could renew a lease"
             );
             cluster.sim.sleep(ms(5_000)).await;
             for server in &cluster.servers {
-                let store = cluster.server(*server).expect("all servers are running").replica;
-                let (leases, keys) = store.with_machine(|machine| {
-                    let store = &machine.machine.store;
-                    (store.leases().count(), store.read(&Read::of(Keys::all())))
-                });
-                let Ok(Answer { done: Done::Read(found), .. }) = keys else { panic!("the read is valid") };
+                let running = cluster.running(*server);
+                let leases = running.with_store(|store| store.leases().count());
+                let keys = running.with_store(|store| store.read(&Read::of(Keys::all())));
+                let Ok(Answer { done: Done::Read(result), .. }) = keys else { panic!("the read is valid") };
                 assert_eq!(
-                    (leases, found.count),
+                    (leases, result.count),
                     (0, 0),
                     "seed {seed}: {server} still has expired leases or their keys"
                 );
             }
         });
-        assert_eq!(outcome, Outcome::Completed, "seed {seed}");
     }
 }
 
 /// Executes a command on a server of a healthy cluster. Returns whether the store accepted it.
 async fn execute(cluster: &Cluster, server: usize, command: Command) -> bool {
-    let (server, end) = (cluster.servers[server], cluster.sim.now() + ms(5_000));
-    let replica = cluster.server(server).expect("all servers are running").replica;
-    let result = cluster.sim.on(server.into(), replica.execute(&encode(&Entry::Asked(command)), end)).await;
+    let result = cluster.execute(cluster.servers[server], command, cluster.sim.now() + ms(5_000)).await;
     matches!(result.expect("the cluster is healthy"), EntryResult::Store(Ok(_)))
 }
 
 /// Runs a client for each of many lease IDs. Returns the expiry entries in the log, and the leases that are left.
 fn run_clients(seed: u64, client: impl AsyncFn(&Cluster, i64) + 'static) -> (usize, usize) {
-    let sim = Sim::new(seed, Options { record: false, ..Options::default() });
-    let (world, counts) = (sim.clone(), Rc::new(Cell::new((0, 0))));
-    let result = counts.clone();
-    let (outcome, _) = sim.run(async move {
-        let cluster = Cluster::start(world, 3);
+    simulate(seed, 3, async move |cluster| {
         cluster.sim.sleep(ms(2_000)).await;
         join_all((1..=CLIENTS).map(|lease| client(&cluster, lease as i64))).await;
         cluster.sim.sleep(ms(3_000)).await;
         let is_expiry = |(command, _): &&(Vec<u8>, _)| matches!(Entry::decode(command), Entry::Ended { .. });
-        let replica = cluster.server(cluster.servers[0]).expect("all servers are running").replica;
-        let leases = replica.with_machine(|machine| machine.machine.store.leases().count());
-        counts.set((cluster.executed.borrow().values().filter(is_expiry).count(), leases));
-    });
-    assert_eq!(outcome, Outcome::Completed, "seed {seed}");
-    result.get()
+        let leases = cluster.running(cluster.servers[0]).with_store(|store| store.leases().count());
+        (cluster.executed.borrow().values().filter(is_expiry).count(), leases)
+    })
 }
 
 #[test]
@@ -146,8 +126,9 @@ fn an_expiry_never_ends_a_later_lease_with_the_same_id() {
             let grant = || execute(cluster, server, Command::grant(lease, 600));
             let (_, is_granted) = join(execute(cluster, server, Command::Revoke(lease)), grant()).await;
             assert!(is_granted || grant().await);
-            let (server, end) = (cluster.servers[server], cluster.sim.now() + ms(5_000));
-            let leases = cluster.server(server).expect("all servers are running").leases;
+            let server = cluster.servers[server];
+            let end = cluster.sim.now() + ms(5_000);
+            let leases = cluster.running(server).leases;
             let remaining = cluster.sim.on(server.into(), leases.remaining(lease, end)).await;
             assert!(matches!(remaining, Ok(Some((599.., 600)))), "lease {lease}: {remaining:?}");
             assert_eq!(cluster.sim.on(server.into(), leases.renew(vec![lease], end)).await, Ok(vec![600]));

@@ -1,40 +1,36 @@
 //! The messages that requests share or save, and the guarantees that must survive this.
 
-use crate::cluster::{Cluster, RecordingStore};
+use crate::cluster::{Cluster, RecordingStore, simulate};
 use crate::history::ms;
 use futures::future::{join, join_all};
 use kv_node::replication::{Entry, Replica, RequestError, SERVICE};
-use kv_store::{Command, Operation, Put};
+use kv_store::Command;
 use labrpc::encode;
-use labrpc_sim::{Link, Options, Outcome, Sim};
+use labrpc_sim::Link;
 use raft::core::Server;
 use std::time::Duration;
 
 /// Runs a test with a new cluster, and with its servers, starting with the leader.
 fn with_cluster(seed: u64, size: u8, test: impl AsyncFnOnce(&Cluster, &[Server]) + 'static) {
-    let sim = Sim::new(seed, Options { record: false, ..Options::default() });
-    let world = sim.clone();
-    let (outcome, _) = sim.run(async move {
-        let cluster = Cluster::start(world, size);
+    simulate(seed, size, async move |cluster| {
         cluster.sim.sleep(ms(3_000)).await;
         let mut servers = cluster.servers.clone();
         servers.sort_by_key(|server| !replica(&cluster, *server).raft().get_state().1);
         test(&cluster, &servers).await;
     });
-    assert_eq!(outcome, Outcome::Completed, "seed {seed}");
 }
 
 fn replica(cluster: &Cluster, server: Server) -> Replica<RecordingStore> {
-    cluster.server(server).expect("the server is running").replica
+    cluster.running(server).replica
 }
 
 /// Writes a key. A leader has one second to accept the request, and the client waits for four.
 async fn put(cluster: &Cluster, server: Server) -> Result<(), RequestError> {
-    let put = Put { key: "key".into(), value: Some("value".into()), lease: Some(0), previous: false };
-    let (command, now) = (encode(&Entry::Asked(Command::Do(Operation::Put(put)))), cluster.sim.now());
+    let command = encode(&Entry::Asked(Command::Do(crate::cluster::put(b"key", "value"))));
+    let now = cluster.sim.now();
     let replica = replica(cluster, server);
-    let done = replica.execute_until(&command, now + ms(1_000), now + ms(4_000));
-    cluster.sim.on(server.into(), done).await.map(drop)
+    let request = replica.execute_until(&command, now + ms(1_000), now + ms(4_000));
+    cluster.sim.on(server.into(), request).await.map(drop)
 }
 
 async fn catch_up(cluster: &Cluster, server: Server) -> Result<(), RequestError> {
@@ -49,7 +45,8 @@ fn sent(cluster: &Cluster, server: Server, service: &'static str) -> u64 {
 fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
     for (is_old, expected) in [(false, 1), (true, 50)] {
         with_cluster(1, 3, async move |cluster, servers| {
-            let (leader, follower) = (servers[0], servers[1]);
+            let leader = servers[0];
+            let follower = servers[1];
             replica(cluster, follower).set_version_check(move |server| is_old && server == leader);
             let before = sent(cluster, leader, "raft");
             assert_eq!(join_all((0..50).map(|_| put(cluster, follower))).await, [Ok(()); 50]);
@@ -65,13 +62,14 @@ fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
 async fn put_steadily(cluster: &Cluster, leader: Server) -> (Duration, u64) {
     let last_index = || replica(cluster, leader).raft().state().last_index;
     let before = last_index();
-    let timed = (0..200).map(async |number| {
+    let writes = (0..200).map(async |number| {
         cluster.sim.sleep(ms(number) / 10).await;
-        let (start, appended) = (cluster.sim.now(), last_index() - before);
+        let start = cluster.sim.now();
+        let appended = last_index() - before;
         assert_eq!(put(cluster, leader).await, Ok(()));
         (cluster.sim.now() - start, appended)
     });
-    let (times, appended): (Vec<_>, Vec<_>) = join_all(timed).await.into_iter().unzip();
+    let (times, appended): (Vec<_>, Vec<_>) = join_all(writes).await.into_iter().unzip();
     (times.into_iter().max().unwrap_or_default(), appended[199])
 }
 
@@ -143,9 +141,9 @@ fn writes_that_wait_for_a_commit_survive_a_change_of_leader() {
 fn a_request_fails_at_its_deadline_and_is_refused_only_if_no_leader_took_it() {
     with_cluster(1, 3, async |cluster, servers| {
         cluster.sim.isolate(servers[0], servers);
-        for (wait, why) in [(4_000, RequestError::Unknown), (1_000, RequestError::NoLeader)] {
+        for (wait, error) in [(4_000, RequestError::Unknown), (1_000, RequestError::NoLeader)] {
             let start = cluster.sim.now();
-            assert_eq!(put(cluster, servers[0]).await, Err(why));
+            assert_eq!(put(cluster, servers[0]).await, Err(error));
             assert_eq!(cluster.sim.now() - start, ms(wait));
         }
     });

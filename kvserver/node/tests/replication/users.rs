@@ -18,7 +18,8 @@ fn enable(log: &mut Log<StoreMachine>) {
 fn with_users() -> Log<StoreMachine> {
     let mut log = Log::default();
     for name in [ROOT, "ann", "bob"] {
-        let (user, role) = (name.to_owned(), name.to_owned());
+        let user = name.to_owned();
+        let role = name.to_owned();
         let permission = Permission { access: Access::ReadWrite, keys: Keys::One(name.into()) };
         change(&mut log, AuthChange::AddUser { user: user.clone(), hash: None });
         change(&mut log, AuthChange::AddRole { role: role.clone() });
@@ -45,10 +46,10 @@ fn append(log: &mut Log<StoreMachine>, user: &str, key: &str, op_id: u64) -> KvO
 fn one_user_cannot_suppress_the_writes_of_another() {
     let mut log = with_users();
     enable(&mut log);
-    for (bobs, anns) in [(1, 1), (9, 2)] {
-        append(&mut log, "bob", "bob", bobs);
-        append(&mut log, "", "bob", bobs);
-        assert_eq!(append(&mut log, "ann", "ann", anns), KvOutcome::Done {});
+    for (bob_op, ann_op) in [(1, 1), (9, 2)] {
+        append(&mut log, "bob", "bob", bob_op);
+        append(&mut log, "", "bob", bob_op);
+        assert_eq!(append(&mut log, "ann", "ann", ann_op), KvOutcome::Done {});
     }
     assert_eq!(append(&mut log, "bob", "ann", 10), KvOutcome::Failed {});
     assert_eq!([log.machine.text("ann"), log.machine.text("bob")], ["xx", "xx"]);

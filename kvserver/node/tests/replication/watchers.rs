@@ -1,132 +1,110 @@
 //! Watchers that move between servers receive every event exactly once and in order.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, put, simulate};
 use crate::history::{inject_faults, ms};
 use futures::future::{Either, join, join_all, select};
-use kv_node::replication::{Entry, Watcher};
+use kv_node::replication::Watcher;
 use kv_store::*;
-use labrpc::encode;
-use labrpc_sim::{Options, Outcome, Sim};
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 
 async fn writer(cluster: Cluster) {
-    let mut chance = fastrand::Rng::with_seed(cluster.sim.seed());
+    let mut rng = fastrand::Rng::with_seed(cluster.sim.seed());
     for number in 0..250 {
-        let server = cluster.servers[chance.usize(..3)];
-        let Some(running) = cluster.server(server) else {
+        let server = cluster.servers[rng.usize(..3)];
+        if cluster.server(server).is_none() {
             cluster.sim.sleep(ms(10)).await;
             continue;
-        };
-        let put = |key: &[u8]| {
-            let value = Some((&format!("{number}")).into());
-            Operation::Put(Put { key: key.into(), value, lease: Some(0), previous: false })
-        };
+        }
+        let put = |key| put(key, &number.to_string());
         let delete = Operation::Delete(Delete { keys: Keys::One(b"b".into()), previous: false });
-        let success = if chance.bool() { vec![put(b"a"), put(b"b")] } else { vec![delete, put(b"c")] };
+        let success = if rng.bool() { vec![put(b"a"), put(b"b")] } else { vec![delete, put(b"c")] };
         let txn = Operation::Txn(Txn { success, ..Txn::default() });
-        let command = encode(&Entry::Asked(Command::Do(txn)));
-        let end = cluster.sim.now() + ms(300);
-        let _ = cluster.sim.on(server.into(), running.replica.execute(&command, end)).await;
+        let _ = cluster.execute(server, Command::Do(txn), cluster.sim.now() + ms(300)).await;
     }
 }
 
 /// Watches on one server for a while, then on the next one, until all events up to `last` have arrived.
 async fn watch(cluster: Cluster, keys: Keys, id: u64, last: Rc<Cell<Revision>>) -> Vec<Event> {
-    let mut chance = fastrand::Rng::with_seed(id);
-    let (mut next, mut told) = (2, Vec::new());
+    let mut rng = fastrand::Rng::with_seed(id);
+    let mut next = 2;
+    let mut received = Vec::new();
     while last.get() == 0 || next <= last.get() {
-        let server = cluster.servers[chance.usize(..3)];
+        let server = cluster.servers[rng.usize(..3)];
         let Some(running) = cluster.server(server) else {
             cluster.sim.sleep(ms(10)).await;
             continue;
         };
         let mut watcher = Watcher::new(keys.clone(), next);
-        for _ in 0..chance.u8(1..20) {
-            let time = ms(chance.u64(1..100));
+        for _ in 0..rng.u8(1..20) {
+            let time = ms(rng.u64(1..100));
             let events = cluster.sim.on(server.into(), watcher.events(&running.replica));
             match select(pin!(events), pin!(cluster.sim.sleep(time))).await {
-                Either::Left((events, _)) => told.extend(events.expect("the history has not been compacted")),
+                Either::Left((events, _)) => {
+                    received.extend(events.expect("the history has not been compacted"))
+                }
                 Either::Right(_) => break,
             }
         }
         next = watcher.next_revision(&running.replica);
     }
-    told
+    received
 }
 
 #[test]
 fn watchers_receive_every_event_once_and_in_order() {
     for seed in 0..40 {
-        let sim = Sim::new(seed, Options { record: false, ..Options::default() });
-        let (world, heard) = (sim.clone(), Rc::new(RefCell::new(Vec::new())));
-        let to = heard.clone();
-        let (outcome, _) = sim.run(async move {
-            let cluster = Cluster::start(world, 3);
+        simulate(seed, 3, async move |cluster| {
             let last = Rc::new(Cell::new(0));
-            let all = [Keys::all(), Keys::One(b"b".into()), Keys::From(b"b".into())];
+            let ranges = [Keys::all(), Keys::One(b"b".into()), Keys::From(b"b".into())];
             let watchers =
-                (0..).zip(&all).map(|(id, keys)| watch(cluster.clone(), keys.clone(), id, last.clone()));
-            let writing = async {
+                (0..).zip(&ranges).map(|(id, keys)| watch(cluster.clone(), keys.clone(), id, last.clone()));
+            let writes = async {
                 join(writer(cluster.clone()), inject_faults(cluster.clone())).await;
                 cluster.sim.sleep(ms(2_000)).await;
-                let store = cluster.server(cluster.servers[0]).expect("all servers are running");
-                last.set(store.replica.with_machine(|machine| machine.machine.store.revision()));
+                last.set(cluster.running(cluster.servers[0]).with_store(Store::revision));
             };
-            let (told, ()) = join(join_all(watchers), writing).await;
-            let store = cluster.server(cluster.servers[0]).expect("all servers are running");
-            for (keys, told) in all.iter().zip(told) {
-                let should =
-                    store.replica.with_machine(|machine| machine.machine.store.events(keys, 2, usize::MAX));
-                assert_eq!(told, should.expect("the history has not been compacted").0, "seed {seed}");
-                to.borrow_mut().push(told.len());
+            let (received, ()) = join(join_all(watchers), writes).await;
+            let server = cluster.running(cluster.servers[0]);
+            for (keys, received) in ranges.iter().zip(received) {
+                let expected = server.with_store(|store| store.events(keys, 2, usize::MAX));
+                assert_eq!(received, expected.expect("the history has not been compacted").0, "seed {seed}");
+                assert!(received.len() > 30, "seed {seed}: only {} events", received.len());
             }
         });
-        assert_eq!(outcome, Outcome::Completed, "seed {seed}");
-        assert!(heard.borrow().iter().all(|events| *events > 30), "seed {seed}: {heard:?}");
     }
 }
 
 #[test]
 fn a_watcher_of_an_idle_key_does_not_fall_behind() {
-    let sim = Sim::new(1, Options::default());
-    let world = sim.clone();
-    let (outcome, _) = sim.run(async move {
-        let cluster = Cluster::start(world, 1);
+    simulate(1, 1, async |cluster| {
         let server = cluster.servers[0];
-        let replica = cluster.server(server).expect("the server is running").replica;
+        let replica = cluster.running(server).replica;
         let execute = async |command: Command| {
-            let command = encode(&Entry::Asked(command));
-            let end = cluster.sim.now() + ms(3_000);
             cluster
-                .sim
-                .on(server.into(), replica.execute(&command, end))
+                .execute(server, command, cluster.sim.now() + ms(3_000))
                 .await
                 .expect("the server is the leader")
         };
-        let put = |key: &str| {
-            let value = Some("x".into());
-            Command::Do(Operation::Put(Put { key: key.into(), value, lease: Some(0), previous: false }))
-        };
+        let put = |key: &str| Command::Do(put(key.as_bytes(), "x"));
         let mut next = 2;
         for _ in 0..3 {
             let mut watcher = Watcher::new(Keys::One("quiet".into()), next);
             let events = cluster.sim.on(server.into(), watcher.events(&replica));
-            let writing = async {
+            let writes = async {
                 for _ in 0..5 {
                     execute(put("loud")).await;
                 }
                 cluster.sim.sleep(ms(10)).await;
             };
-            assert!(matches!(select(pin!(events), pin!(writing)).await, Either::Right(_)));
+            assert!(matches!(select(pin!(events), pin!(writes)).await, Either::Right(_)));
             next = watcher.next_revision(&replica);
-            let last = replica.with_machine(|machine| machine.machine.store.revision());
+            let last = cluster.running(server).with_store(Store::revision);
             execute(Command::Compact(last)).await;
         }
         execute(put("quiet")).await;
         let mut watcher = Watcher::new(Keys::One("quiet".into()), next);
         assert_eq!(watcher.events(&replica).await.expect("the revision is available").len(), 1);
     });
-    assert_eq!(outcome, Outcome::Completed);
 }

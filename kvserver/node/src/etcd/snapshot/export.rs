@@ -2,10 +2,10 @@
 
 use super::bolt::{Bucket, Value, Writer};
 use super::users;
+use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
-use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use kv_store::auth::Auth;
@@ -27,8 +27,8 @@ pub(crate) struct History {
 
 /// Returns the key under which etcd stores a change.
 fn revision_key(revision: Revision, order: u32, is_deletion: bool) -> Vec<u8> {
-    let mark: &[u8] = if is_deletion { b"t" } else { b"" };
-    [&revision.to_be_bytes()[..], b"_", &u64::from(order).to_be_bytes(), mark].concat()
+    let suffix: &[u8] = if is_deletion { b"t" } else { b"" };
+    [&revision.to_be_bytes()[..], b"_", &u64::from(order).to_be_bytes(), suffix].concat()
 }
 
 impl History {
@@ -42,7 +42,7 @@ impl History {
                 (revision_key(version.modified, version.order, version.value.is_none()), Value::Pair(stored))
             }));
         }
-        changes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        changes.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         changes
     }
 
@@ -54,14 +54,16 @@ impl History {
         let exists = |key: &KeyHistory| {
             let versions = &key.versions[..count(&key.versions)];
             versions.last().is_some_and(|last| last.value.is_some())
-                && !versions.iter().any(|one| one.modified == revision && one.value.is_none())
+                && !versions.iter().any(|version| version.modified == revision && version.value.is_none())
         };
-        let (compacted, is_empty) = (self.head.compacted, !self.keys.iter().any(exists));
+        let compacted = self.head.compacted;
+        let is_empty = !self.keys.iter().any(exists);
         let changes = self.changes(|versions| {
             let versions = &versions[..count(versions)];
-            let (old, new) = versions.split_at(versions.partition_point(|one| one.modified <= compacted));
-            let kept = old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
-            kept.into_iter().chain(new).collect()
+            let (old, new) =
+                versions.split_at(versions.partition_point(|version| version.modified <= compacted));
+            let current = old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
+            current.into_iter().chain(new).collect()
         });
         changes.into_iter().fold(crc32c::crc32c(b"key"), |hash, (mut bytes, value)| {
             value.append_to(&mut bytes);
@@ -81,7 +83,7 @@ impl History {
             (id.to_be_bytes().to_vec(), Value::Raw(Lease { ID: *id, TTL: *ttl }.encode_to_vec()))
         };
         let mut leases: Bucket = leases.iter().map(lease).collect();
-        leases.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        leases.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         // etcd has no gaps in its history, so it must compact everything up to the last one when it starts.
         let skipped = gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
         let meta = [
@@ -97,7 +99,7 @@ impl History {
     }
 }
 
-impl<N: Node> ServerContext<N> {
+impl ServerContext {
     /// Collects the history in parts, so that other requests are handled in between. Keep the permit while using it.
     pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
         let permit = self.scans.acquire().await.expect("the semaphore is never closed");
@@ -107,7 +109,7 @@ impl<N: Node> ServerContext<N> {
         loop {
             match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
                 Next::Part(part) => keys.extend(part),
-                Next::Soon => {}
+                Next::Pending => {}
                 Next::End => return Ok((permit, History { head: snapshot.head, keys, auth: snapshot.auth })),
                 Next::Replaced => {
                     return Err(Status::new(Code::Unavailable, "this server is catching up; try again"));
@@ -123,32 +125,28 @@ impl<N: Node> ServerContext<N> {
             self.catch_up().await?;
         }
         let (_permit, history) = self.history().await?;
-        let failed = |error: io::Error| Status::new(Code::Unknown, error.to_string());
-        let database = run_blocking(move || history.into_database()).await.map_err(failed)?;
-        let (mut remaining_bytes, mut state) =
-            (database.size(), (database.pieces(), hmac_sha256::Hash::new()));
+        let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
+        let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
+        let mut remaining_bytes = database.size();
+        let mut pieces = database.pieces();
+        let mut hash = hmac_sha256::Hash::new();
         while remaining_bytes > 0 {
             let next_part = move || {
                 let mut part = Vec::new();
                 while part.len() < PART_BYTES
-                    && let Some(piece) = state.0.next()
+                    && let Some(piece) = pieces.next()
                 {
                     part.extend(piece);
                 }
-                state.1.update(&part);
-                (part, state)
+                hash.update(&part);
+                (part, pieces, hash)
             };
             let part;
-            (part, state) = run_blocking(next_part).await.map_err(failed)?;
+            (part, pieces, hash) = run_blocking(next_part).await.map_err(to_status)?;
             remaining_bytes -= part.len() as u64;
             responses.send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() }).await?;
         }
-        responses
-            .send(SnapshotResponse {
-                header: None,
-                remaining_bytes,
-                blob: state.1.finalize().to_vec().into(),
-            })
-            .await
+        let blob = hash.finalize().to_vec().into();
+        responses.send(SnapshotResponse { header: None, remaining_bytes, blob }).await
     }
 }

@@ -34,7 +34,7 @@ impl EtcdSnapshot {
     /// # Errors
     /// Returns an error if the file is truncated or corrupted, or is another program's bbolt database.
     pub fn read(file: &[u8], bump_revision: bool) -> io::Result<EtcdSnapshot> {
-        let invalid = |why| io::Error::new(io::ErrorKind::InvalidData, why);
+        let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
         let corrupted = || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
         // A database's size is a multiple of its page size.
         let (content, checksum) = file.split_at(file.len() - file.len() % 512);
@@ -64,14 +64,14 @@ impl EtcdSnapshot {
 /// Returns the revision, the position within it, and whether the change is a deletion.
 fn parse_revision_key(key: &[u8]) -> Option<(Revision, u32, bool)> {
     let (revision, rest) = key.split_first_chunk()?;
-    let (order, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
-    let (revision, order) =
-        (Revision::from_be_bytes(*revision), u32::try_from(u64::from_be_bytes(*order)).ok()?);
+    let (order, suffix) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+    let revision = Revision::from_be_bytes(*revision);
+    let order = u32::try_from(u64::from_be_bytes(*order)).ok()?;
     // No cluster gets near this limit, which leaves room for further revisions.
-    ((0..1 << 62).contains(&revision) && matches!(mark, b"" | b"t")).then_some((
+    ((0..1 << 62).contains(&revision) && matches!(suffix, b"" | b"t")).then_some((
         revision,
         order,
-        !mark.is_empty(),
+        !suffix.is_empty(),
     ))
 }
 
@@ -88,12 +88,13 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
     }
     let mut keys: BTreeMap<Bytes, Vec<Version>> = BTreeMap::new();
     for (key, value) in database.bucket("key")? {
-        let ((modified, order, is_deletion), pair) =
-            (parse_revision_key(key)?, KeyValue::decode(value).ok()?);
+        let (modified, order, is_deletion) = parse_revision_key(key)?;
+        let pair = KeyValue::decode(value).ok()?;
         head.revision = modified;
         // An entry without a key only marks the revision.
         if !pair.key.is_empty() {
-            let (value, created) = ((!is_deletion).then(|| (&pair.value).into()), pair.create_revision);
+            let value = (!is_deletion).then(|| (&pair.value).into());
+            let created = pair.create_revision;
             let version =
                 Version { modified, order, value, created, version: pair.version, lease: pair.lease };
             keys.entry((&pair.key).into()).or_default().push(version);

@@ -13,9 +13,9 @@ const REVISION: &[u8] = b"authRevision";
 /// Returns etcd's buckets for these users and roles, sorted by name.
 pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
     let state = [(ENABLED, vec![auth.enabled.into()]), (REVISION, auth.revision.to_be_bytes().to_vec())];
-    let role = |(name, granted): (&String, &Vec<Permission>)| {
+    let role = |(name, permissions): (&String, &Vec<Permission>)| {
         let role =
-            Role { name: name.clone(), keyPermission: granted.iter().map(permission_message).collect() };
+            Role { name: name.clone(), keyPermission: permissions.iter().map(permission_message).collect() };
         (name.clone().into_bytes(), Value::Raw(role.encode_to_vec()))
     };
     let user = |(name, user): (&String, &auth::User)| {

@@ -20,13 +20,13 @@ enum Phase {
 /// One of the servers with a copy of the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Process {
-    run: Phase,
+    phase: Phase,
     is_paused: bool,
     starts: Vec<(u32, u64)>,
     /// Its log entries; each value is written only once.
     log: Vec<u8>,
     /// The length of its log when it started.
-    last: usize,
+    start_length: usize,
     /// Whether it can reach each of the other two servers.
     links: [bool; 2],
 }
@@ -36,11 +36,11 @@ struct Process {
 struct Observer {
     start: Option<(u32, u64)>,
     /// The index of the accepted process.
-    at: usize,
+    accepted: usize,
     /// The log entries acknowledged to this server.
     confirmed: Vec<u8>,
     /// How many of those entries have been reported as durable.
-    known: usize,
+    durable: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -52,46 +52,49 @@ struct World {
 
 impl Process {
     fn identity(&self) -> DiskIdentity {
-        let (start, drawn) = *self.starts.last().expect("the process has started");
-        DiskIdentity { disk: 1, start, drawn }
+        let (start, nonce) = *self.starts.last().expect("the process has started");
+        DiskIdentity { disk: 1, start, nonce }
     }
 
     fn history(&self) -> DiskHistory {
         let earlier = &self.starts[..self.starts.len() - 1];
         DiskHistory {
-            takes_part: self.run == Phase::Member,
+            is_participating: self.phase == Phase::Member,
             starts: earlier.to_vec(),
-            last: self.last as Index,
+            last_index: self.start_length as Index,
         }
     }
 
     fn is_running(&self) -> bool {
-        self.run != Phase::Off
+        self.phase != Phase::Off
     }
 }
 
 impl World {
-    /// Returns the decision of server `by` about a process.
-    fn decide(&self, process: usize, by: usize) -> RefusalAction {
-        let (one, other) = (&self.processes[process], &self.others[by]);
-        let Some((start, drawn)) = other.start else { return RefusalAction::None };
-        let met = KnownServer {
-            identity: DiskIdentity { disk: 1, start, drawn },
+    /// Returns the decision of server `observer` about a process.
+    fn decide(&self, process: usize, observer: usize) -> RefusalAction {
+        let candidate = &self.processes[process];
+        let other = &self.others[observer];
+        let Some((start, nonce)) = other.start else { return RefusalAction::None };
+        let known = KnownServer {
+            identity: DiskIdentity { disk: 1, start, nonce },
             address: None,
-            confirmed: other.known as Index,
+            confirmed: other.durable as Index,
         };
-        match met.compare(one.identity(), Some(&one.history())) {
+        match known.compare(candidate.identity(), Some(&candidate.history())) {
             Err(_) => RefusalAction::Outdated,
             Ok(StartStatus::Same) => RefusalAction::None,
-            Ok(StartStatus::Restarted) => self.probe(other.at, by).action_for(one.identity()),
+            Ok(StartStatus::Restarted) => {
+                self.probe(other.accepted, observer).action_for(candidate.identity())
+            }
         }
     }
 
-    fn probe(&self, at: usize, by: usize) -> ProbeResult {
-        let there = &self.processes[at];
-        match there.is_running() && there.links[by] {
-            true if there.is_paused => ProbeResult::Unresponsive,
-            true if there.history().takes_part => ProbeResult::Running(there.identity()),
+    fn probe(&self, index: usize, observer: usize) -> ProbeResult {
+        let process = &self.processes[index];
+        match process.is_running() && process.links[observer] {
+            true if process.is_paused => ProbeResult::Unresponsive,
+            true if process.history().is_participating => ProbeResult::Running(process.identity()),
             _ => ProbeResult::NotRunning,
         }
     }
@@ -99,73 +102,85 @@ impl World {
     /// Whether none of the servers reachable from the process could know that it must be refused. That is the case if
     /// they are all partitioned from its running original and from every server that knows of later entries.
     fn is_undecidable(&self, process: usize) -> bool {
-        let one = &self.processes[process];
-        let reached: Vec<usize> = (0..2).filter(|by| one.links[*by]).collect();
-        let takes_part = |other: &Process| other.run == Phase::Member;
-        let rivals =
-            self.processes.iter().enumerate().filter(|(at, other)| *at != process && takes_part(other));
-        let hidden = |(at, rival): (usize, &Process)| {
-            !reached
-                .iter()
-                .any(|by| rival.links[*by] && self.others[*by].at == at && self.others[*by].start.is_some())
+        let candidate = &self.processes[process];
+        let reachable: Vec<usize> = (0..2).filter(|observer| candidate.links[*observer]).collect();
+        let is_participating = |other: &Process| other.phase == Phase::Member;
+        let rivals = self
+            .processes
+            .iter()
+            .enumerate()
+            .filter(|(index, other)| *index != process && is_participating(other));
+        let is_hidden = |(index, rival): (usize, &Process)| {
+            !reachable.iter().any(|observer| {
+                rival.links[*observer]
+                    && self.others[*observer].accepted == index
+                    && self.others[*observer].start.is_some()
+            })
         };
-        rivals.into_iter().any(hidden)
-            || self.others.iter().zip(one.links).any(|(other, reached)| {
+        rivals.into_iter().any(is_hidden)
+            || self.others.iter().zip(candidate.links).any(|(other, reachable)| {
                 // The disk was cloned during the last accepted run, and no server knows of any entries after that.
-                let same_life = other.start.is_some_and(|start| one.starts.contains(&start));
-                let is_unheard = same_life && other.known <= one.log.len();
-                (!reached || is_unheard) && !one.log.starts_with(&other.confirmed)
+                let is_same_run = other.start.is_some_and(|start| candidate.starts.contains(&start));
+                let is_unreported = is_same_run && other.durable <= candidate.log.len();
+                (!reachable || is_unreported) && !candidate.log.starts_with(&other.confirmed)
             })
     }
 
     /// Returns all possible next states.
-    fn successors(&self, most: usize) -> Vec<World> {
+    fn successors(&self, max_processes: usize) -> Vec<World> {
         let mut next = Vec::new();
-        for at in 0..self.processes.len() {
-            let one = &self.processes[at];
+        for index in 0..self.processes.len() {
+            let process = &self.processes[index];
             let mut change = |change: &dyn Fn(&mut World)| {
                 let mut world = self.clone();
                 change(&mut world);
                 next.push(world);
             };
             // At most one link is broken at a time.
-            let broken = self.processes.iter().any(|other| other.links.contains(&false));
-            for by in (0..2).filter(|by| !broken || !one.links[*by]) {
-                change(&|world| world.processes[at].links[by] ^= true);
+            let has_broken_link = self.processes.iter().any(|other| other.links.contains(&false));
+            for observer in (0..2).filter(|observer| !has_broken_link || !process.links[*observer]) {
+                change(&|world| world.processes[index].links[observer] ^= true);
             }
-            if self.processes.len() < most {
+            if self.processes.len() < max_processes {
                 change(&|world| {
                     let links = [true; 2];
-                    let clone =
-                        Process { run: Phase::Off, is_paused: false, links, ..world.processes[at].clone() };
+                    let clone = Process {
+                        phase: Phase::Off,
+                        is_paused: false,
+                        links,
+                        ..world.processes[index].clone()
+                    };
                     world.processes.push(clone);
                 });
             }
-            let start = one.starts.last().map_or(1, |(start, _)| start + 1);
+            let start = process.starts.last().map_or(1, |(start, _)| start + 1);
             if start <= MAX_STARTS {
                 change(&|world| {
-                    let one = &mut world.processes[at];
-                    one.starts.push((start, at as u64));
-                    (one.run, one.is_paused, one.last) = (Phase::Checking, false, one.log.len());
+                    let process = &mut world.processes[index];
+                    process.starts.push((start, index as u64));
+                    (process.phase, process.is_paused, process.start_length) =
+                        (Phase::Checking, false, process.log.len());
                 });
             }
-            if !one.is_running() {
+            if !process.is_running() {
                 continue;
             }
-            change(&|world| (world.processes[at].run, world.processes[at].is_paused) = (Phase::Off, false));
-            if one.run == Phase::Member {
-                change(&|world| world.processes[at].is_paused ^= true);
+            change(&|world| {
+                (world.processes[index].phase, world.processes[index].is_paused) = (Phase::Off, false)
+            });
+            if process.phase == Phase::Member {
+                change(&|world| world.processes[index].is_paused ^= true);
             }
-            if one.is_paused {
+            if process.is_paused {
                 continue;
             }
-            if matches!(one.run, Phase::Checking | Phase::Returning) && !self.is_undecidable(at) {
-                change(&|world| world.ask_to_rejoin(at));
+            if matches!(process.phase, Phase::Checking | Phase::Returning) && !self.is_undecidable(index) {
+                change(&|world| world.ask_to_rejoin(index));
             }
-            if one.run == Phase::Member && self.written < MAX_ENTRIES {
-                for by in (0..2).filter(|by| one.links[*by]) {
-                    change(&|world| world.write(at, by, false));
-                    change(&|world| world.write(at, by, true));
+            if process.phase == Phase::Member && self.written < MAX_ENTRIES {
+                for observer in (0..2).filter(|observer| process.links[*observer]) {
+                    change(&|world| world.write(index, observer, false));
+                    change(&|world| world.write(index, observer, true));
                 }
             }
         }
@@ -173,47 +188,54 @@ impl World {
     }
 
     /// Makes a process ask every reachable server whether it may rejoin, and then have them record its start.
-    fn ask_to_rejoin(&mut self, at: usize) {
-        let reached: Vec<usize> = (0..2).filter(|by| self.processes[at].links[*by]).collect();
-        let answers: Vec<RefusalAction> = reached.iter().map(|by| self.decide(at, *by)).collect();
+    fn ask_to_rejoin(&mut self, index: usize) {
+        let reachable: Vec<usize> =
+            (0..2).filter(|observer| self.processes[index].links[*observer]).collect();
+        let actions: Vec<RefusalAction> =
+            reachable.iter().map(|observer| self.decide(index, *observer)).collect();
         let is_excluded =
-            [RefusalAction::Duplicate, RefusalAction::Outdated].iter().any(|why| answers.contains(why));
-        self.processes[at].run = match self.processes[at].run {
+            [RefusalAction::Duplicate, RefusalAction::Outdated].iter().any(|action| actions.contains(action));
+        self.processes[index].phase = match self.processes[index].phase {
             _ if is_excluded => Phase::Excluded,
-            before if answers.contains(&RefusalAction::AskAgain) => before,
+            before if actions.contains(&RefusalAction::AskAgain) => before,
             Phase::Checking => Phase::Returning,
             _ => {
-                reached.into_iter().for_each(|by| self.accept(at, by));
+                reachable.into_iter().for_each(|observer| self.accept(index, observer));
                 Phase::Member
             }
         };
     }
 
     /// Makes another server record a process's start.
-    fn accept(&mut self, at: usize, by: usize) {
-        let (one, known) = (&self.processes[at], &self.others[by]);
-        assert!(one.log.starts_with(&known.confirmed), "{at} has lost an acknowledged entry: {self:?}");
-        let displaced =
-            known.start.is_some() && known.at != at && self.probe(known.at, by) != ProbeResult::NotRunning;
-        assert!(!displaced, "{at} has replaced a running server: {self:?}");
-        let start = one.starts.last().copied();
-        self.others[by] = Observer { start, at, ..known.clone() };
+    fn accept(&mut self, index: usize, observer: usize) {
+        let process = &self.processes[index];
+        let state = &self.others[observer];
+        assert!(
+            process.log.starts_with(&state.confirmed),
+            "{index} has lost an acknowledged entry: {self:?}"
+        );
+        let displaced = state.start.is_some()
+            && state.accepted != index
+            && self.probe(state.accepted, observer) != ProbeResult::NotRunning;
+        assert!(!displaced, "{index} has replaced a running server: {self:?}");
+        let start = process.starts.last().copied();
+        self.others[observer] = Observer { start, accepted: index, ..state.clone() };
     }
 
     /// Makes a participating process acknowledge an entry to another server.
-    fn write(&mut self, at: usize, by: usize, is_heard: bool) {
+    fn write(&mut self, index: usize, observer: usize, is_reported: bool) {
         assert_eq!(
-            self.decide(at, by),
+            self.decide(index, observer),
             RefusalAction::None,
-            "{at} was participating but is now refused: {self:?}"
+            "{index} was participating but is now refused: {self:?}"
         );
-        self.accept(at, by);
+        self.accept(index, observer);
         self.written += 1;
-        self.processes[at].log.push(self.written);
-        let other = &mut self.others[by];
-        other.confirmed.clone_from(&self.processes[at].log);
-        if is_heard {
-            other.known = other.confirmed.len();
+        self.processes[index].log.push(self.written);
+        let other = &mut self.others[observer];
+        other.confirmed.clone_from(&self.processes[index].log);
+        if is_reported {
+            other.durable = other.confirmed.len();
         }
     }
 }
@@ -221,21 +243,24 @@ impl World {
 /// Explores all sequences of `steps` events with at most `processes` copies of the disk, including the original.
 fn explore(processes: usize, steps: usize) {
     let original = Process {
-        run: Phase::Member,
+        phase: Phase::Member,
         is_paused: false,
         starts: vec![(1, 0)],
         log: Vec::new(),
-        last: 0,
+        start_length: 0,
         links: [true; 2],
     };
-    let known = Observer { start: Some((1, 0)), at: 0, confirmed: Vec::new(), known: 0 };
-    let first = World { processes: vec![original], others: [known.clone(), known], written: 0 };
-    let (mut seen, mut now) = (HashSet::from([first.clone()]), vec![first]);
+    let observer = Observer { start: Some((1, 0)), accepted: 0, confirmed: Vec::new(), durable: 0 };
+    let first = World { processes: vec![original], others: [observer.clone(), observer], written: 0 };
+    let mut seen = HashSet::from([first.clone()]);
+    let mut frontier = vec![first];
     let mut outcomes = BTreeSet::new();
     for _ in 0..steps {
-        let next = now.iter().flat_map(|world| world.successors(processes));
-        now = next.filter(|world| seen.insert(world.clone())).collect();
-        outcomes.extend(now.iter().flat_map(|world| &world.processes).map(|one| format!("{:?}", one.run)));
+        let next = frontier.iter().flat_map(|world| world.successors(processes));
+        frontier = next.filter(|world| seen.insert(world.clone())).collect();
+        outcomes.extend(
+            frontier.iter().flat_map(|world| &world.processes).map(|process| format!("{:?}", process.phase)),
+        );
     }
     assert_eq!(outcomes.len(), 5, "{outcomes:?}");
     assert!(seen.len() > 10_000, "{} worlds", seen.len());

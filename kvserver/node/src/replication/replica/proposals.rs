@@ -37,7 +37,7 @@ pub(super) struct Waiter<A> {
     proposed: Option<Proposed>,
     may_be_applied: bool,
     accept_by: Duration,
-    end: Duration,
+    deadline: Duration,
 }
 
 impl<A> Waiter<A> {
@@ -49,7 +49,7 @@ impl<A> Waiter<A> {
     /// Returns when the request fails if nothing happens, and with which error.
     fn deadline(&self) -> (Duration, RequestError) {
         if self.may_be_applied || self.proposed.is_none() {
-            (self.end, RequestError::Unknown)
+            (self.deadline, RequestError::Unknown)
         } else {
             (self.accept_by, RequestError::NoLeader)
         }
@@ -57,17 +57,20 @@ impl<A> Waiter<A> {
 
     /// Whether the request must be proposed again. As long as the term does not change, an accepted entry will be
     /// committed.
-    fn needs_retry(&self, current: Term) -> bool {
-        self.proposed.is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current))
+    fn needs_retry(&self, current_term: Term) -> bool {
+        self.proposed.is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current_term))
     }
 }
 
 /// Abandons a request when it is dropped.
-struct Registration<'a, M: Machine>(&'a Replica<M>, u64);
+struct Registration<'a, M: Machine> {
+    replica: &'a Replica<M>,
+    number: u64,
+}
 
 impl<M: Machine> Drop for Registration<'_, M> {
     fn drop(&mut self) {
-        self.0.0.state.borrow_mut().waiting.remove(&self.1);
+        self.replica.state.borrow_mut().waiting.remove(&self.number);
     }
 }
 
@@ -76,7 +79,7 @@ struct StopGuard<M: Machine>(Replica<M>);
 
 impl<M: Machine> Drop for StopGuard<M> {
     fn drop(&mut self) {
-        self.0.0.state.borrow_mut().waiting.clear();
+        self.0.state.borrow_mut().waiting.clear();
     }
 }
 
@@ -86,35 +89,37 @@ impl<M: Machine> Replica<M> {
         &self,
         command: &[u8],
         accept_by: Duration,
-        end: Duration,
+        deadline: Duration,
     ) -> Outcome<M::Answer> {
-        let (outcome, finished) = oneshot::channel();
+        let (outcome, receiver) = oneshot::channel();
         let registration = {
-            let state = &mut *self.0.state.borrow_mut();
+            let state = &mut *self.state.borrow_mut();
             state.last_number += 1;
             let number = state.last_number;
             let answered_below = state.waiting.keys().next().copied().unwrap_or(number);
-            let id = RequestId { server: self.0.me.0, start: state.start, number, answered_below };
+            let id = RequestId { server: self.me.0, start: state.start, number, answered_below };
             let entry = encode_entry(&id, command);
-            let waiter = Waiter { outcome, entry, proposed: None, may_be_applied: false, accept_by, end };
+            let waiter =
+                Waiter { outcome, entry, proposed: None, may_be_applied: false, accept_by, deadline };
             state.waiting.insert(number, waiter);
-            Registration(self, number)
+            Registration { replica: self, number }
         };
         // Sending fails if the server has stopped.
-        if self.0.proposals.send(registration.1).is_err() {
+        if self.proposals.send(registration.number).is_err() {
             return Outcome::Failed(RequestError::NoLeader);
         }
-        finished.await.unwrap_or(Outcome::Failed(RequestError::Unknown))
+        receiver.await.unwrap_or(Outcome::Failed(RequestError::Unknown))
     }
 
     /// Starts the task that proposes the queued requests, and retries or ends those that get no result.
     pub(super) fn start_proposing(&self, queued: mpsc::UnboundedReceiver<u64>) {
         let guard = StopGuard(self.clone());
-        self.0.host.spawn(Box::pin(async move { guard.0.send_proposals(queued).await }));
+        self.host.spawn(Box::pin(async move { guard.0.send_proposals(queued).await }));
     }
 
     async fn send_proposals(&self, mut queued: mpsc::UnboundedReceiver<u64>) {
-        let (mut in_flight, mut moved) = (FuturesUnordered::new(), Box::pin(self.raft().moved()));
+        let mut in_flight = FuturesUnordered::new();
+        let mut moved = Box::pin(self.raft().moved());
         // Fires at or before the earliest deadline or retry.
         let mut alarm: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
         poll_fn(|cx| {
@@ -136,7 +141,7 @@ impl<M: Machine> Replica<M> {
                     due = due.min(self.record_results(numbers, results));
                 }
                 if due < alarm.as_ref().map_or(Duration::MAX, |(at, _)| *at) {
-                    alarm = Some((due, self.0.host.sleep_until(due)));
+                    alarm = Some((due, self.host.sleep_until(due)));
                 } else if !has_moved {
                     return Poll::Pending;
                 }
@@ -147,9 +152,11 @@ impl<M: Machine> Replica<M> {
 
     /// Returns the numbers and entries of the next batch, and lowers `due` to their deadlines.
     fn take_batch(&self, numbers: impl Iterator<Item = u64>, due: &mut Duration) -> (Vec<u64>, Vec<Vec<u8>>) {
-        let (state, mut batch, mut bytes) = (self.0.state.borrow(), (Vec::new(), Vec::new()), 0);
+        let state = self.state.borrow();
+        let mut batch = (Vec::new(), Vec::new());
+        let mut bytes = 0;
         for (number, waiter) in numbers.filter_map(|number| Some((number, state.waiting.get(&number)?))) {
-            *due = waiter.end.min(*due);
+            *due = waiter.deadline.min(*due);
             batch.extend([(number, waiter.entry.clone())]);
             bytes += waiter.entry.len();
             if bytes >= BATCH_BYTES {
@@ -161,7 +168,8 @@ impl<M: Machine> Replica<M> {
 
     /// Stores the results of an attempt. Returns when these requests must be reviewed.
     fn record_results(&self, numbers: Vec<u64>, results: Vec<Proposed>) -> Duration {
-        let (state, term) = (&mut *self.0.state.borrow_mut(), self.raft().state().term);
+        let state = &mut *self.state.borrow_mut();
+        let term = self.raft().state().term;
         let mut due = Duration::MAX;
         let results = results.into_iter().chain(std::iter::repeat(Err(NotAccepted::Unknown)));
         for (number, proposed) in numbers.into_iter().zip(results) {
@@ -172,7 +180,7 @@ impl<M: Machine> Replica<M> {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
             } else if waiter.needs_retry(term) {
                 let delay = if proposed.is_ok() { Duration::ZERO } else { RETRY_DELAY };
-                due = due.min(waiter.deadline().0).min(self.0.host.now() + delay);
+                due = due.min(waiter.deadline().0).min(self.host.now() + delay);
             }
         }
         due
@@ -180,23 +188,25 @@ impl<M: Machine> Replica<M> {
 
     /// Ends the requests whose time is up, and queues those that need another attempt. Returns the next deadline.
     fn review(&self) -> Duration {
-        let (state, term, now) =
-            (&mut *self.0.state.borrow_mut(), self.raft().state().term, self.0.host.now());
-        let (mut due, mut overdue) = (Duration::MAX, Vec::new());
+        let state = &mut *self.state.borrow_mut();
+        let term = self.raft().state().term;
+        let now = self.host.now();
+        let mut due = Duration::MAX;
+        let mut overdue = Vec::new();
         for (number, waiter) in &mut state.waiting {
-            let (deadline, why) = waiter.deadline();
+            let (deadline, error) = waiter.deadline();
             if deadline <= now {
-                overdue.push((*number, why));
+                overdue.push((*number, error));
                 continue;
             }
             if waiter.needs_retry(term) {
                 waiter.proposed = None;
                 // Cannot fail, because the caller holds the receiver.
-                let _ = self.0.proposals.send(*number);
+                let _ = self.proposals.send(*number);
             }
-            due = due.min(waiter.end);
+            due = due.min(waiter.deadline);
         }
-        overdue.into_iter().for_each(|(number, why)| state.complete(number, Outcome::Failed(why)));
+        overdue.into_iter().for_each(|(number, error)| state.complete(number, Outcome::Failed(error)));
         due
     }
 
@@ -213,20 +223,20 @@ impl<M: Machine> Replica<M> {
                 let propose = async |entry| self.with_timeout(leader.propose(context(), entry)).await?;
                 join_all(entries.into_iter().map(propose)).await
             }
-            Err(why) => vec![Err(why); entries.len()],
+            Err(error) => vec![Err(error); entries.len()],
         }
     }
 
     /// Appends entries to the log if this server is the leader.
     pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<Proposed> {
-        let has_space = self.0.has_space.get().filter(|_| self.raft().get_state().1);
+        let has_space = self.has_space.get().filter(|_| self.raft().get_state().1);
         let refusal = |entry: &Vec<u8>| {
             let (_, command) = decode_entry(entry)?;
             if has_space.is_some_and(|has_space| !has_space(command)) {
                 return Some(NotAccepted::NoSpace);
             }
             // Servers of every version retry after this refusal.
-            self.0.must_wait.get().filter(|must_wait| must_wait(command)).map(|_| NotAccepted::NotLeader)
+            self.must_wait.get().filter(|must_wait| must_wait(command)).map(|_| NotAccepted::NotLeader)
         };
         let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
         let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A waiting read.
 pub(super) struct Read {
-    end: Duration,
+    deadline: Duration,
     /// Dropping it makes the read fail.
     release: oneshot::Sender<ConfirmedBy>,
 }
@@ -31,41 +31,46 @@ pub(crate) enum ConfirmedBy {
 pub(super) type Queue = mpsc::UnboundedSender<Read>;
 
 impl<M: Machine> Replica<M> {
-    /// Waits until this server has executed everything that was committed before this call. `end` is the deadline on
+    /// Waits until this server has executed everything that was committed before this call. `deadline` is a time on
     /// the host's clock. A read that waits behind one with a later deadline may fail as late as that one.
     ///
     /// # Errors
     /// Returns an error if no leader confirmed its position in time.
-    pub async fn catch_up(&self, end: Duration) -> Result<(), RequestError> {
-        self.wait_for_confirmation(end).await.map(drop)
+    pub async fn catch_up(&self, deadline: Duration) -> Result<(), RequestError> {
+        self.wait_for_confirmation(deadline).await.map(drop)
     }
 
     /// Like [`catch_up`](Self::catch_up). Also returns who confirmed the read; the leader may change while it waits.
-    pub(crate) async fn wait_for_confirmation(&self, end: Duration) -> Result<ConfirmedBy, RequestError> {
-        let (release, released) = oneshot::channel();
+    pub(crate) async fn wait_for_confirmation(
+        &self,
+        deadline: Duration,
+    ) -> Result<ConfirmedBy, RequestError> {
+        let (release, receiver) = oneshot::channel();
         // Sending fails if the server has stopped.
-        self.0.reads.send(Read { end, release }).map_err(|_| RequestError::NoLeader)?;
-        released.await.map_err(|_| RequestError::NoLeader)
+        self.reads.send(Read { deadline, release }).map_err(|_| RequestError::NoLeader)?;
+        receiver.await.map_err(|_| RequestError::NoLeader)
     }
 
     /// Releases the waiting reads, one batch after the other.
-    pub(super) async fn confirm_reads(self, mut arrived: mpsc::UnboundedReceiver<Read>) {
+    pub(super) async fn confirm_reads(self, mut receiver: mpsc::UnboundedReceiver<Read>) {
         let mut batch: Vec<Read> = Vec::new();
         loop {
-            batch.extend(std::iter::from_fn(|| arrived.try_recv().ok()));
-            let Some(end) = batch.iter().map(|read| read.end).min() else {
+            batch.extend(std::iter::from_fn(|| receiver.try_recv().ok()));
+            let Some(deadline) = batch.iter().map(|read| read.deadline).min() else {
                 // The channel stays open, because this task holds the replica.
-                batch.extend(arrived.recv().await);
+                batch.extend(receiver.recv().await);
                 continue;
             };
             // A leader that has been replaced may never respond.
-            let interrupted = select(Box::pin(self.raft().moved()), self.0.host.sleep_until(end));
-            if let Either::Left((Some(by), _)) = select(pin!(self.confirm_batch()), interrupted).await {
+            let interrupted = select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
+            if let Either::Left((Some(confirmed_by), _)) =
+                select(pin!(self.confirm_batch()), interrupted).await
+            {
                 // Sending fails if the reader has given up.
-                batch.drain(..).for_each(|read| _ = read.release.send(by));
+                batch.drain(..).for_each(|read| _ = read.release.send(confirmed_by));
             } else {
-                let now = self.0.host.now();
-                batch.retain(|read| read.end > now && !read.release.is_closed());
+                let now = self.host.now();
+                batch.retain(|read| read.deadline > now && !read.release.is_closed());
             }
         }
     }
@@ -77,14 +82,14 @@ impl<M: Machine> Replica<M> {
     /// leader by then. An earlier confirmation shows that this leader knows what its predecessors have committed.
     pub(super) fn is_confirmed_by(&self, follower: Server, term: Term) -> bool {
         self.raft().get_state() == (term, true)
-            && self.0.confirmed_term.get() == Some(term)
-            && self.raft().members().is_quorum(&[self.0.me, follower].into())
+            && self.confirmed_term.get() == Some(term)
+            && self.raft().members().is_quorum(&[self.me, follower].into())
     }
 
     /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a failure.
     async fn confirm_batch(&self) -> Option<ConfirmedBy> {
         let leader = self.leader();
-        let by =
+        let confirmed_by =
             if matches!(leader, Ok(None)) { ConfirmedBy::ThisServer } else { ConfirmedBy::AnotherServer };
         let confirmed = match leader {
             Ok(None) => self.confirm().await.map(|()| 0),
@@ -93,12 +98,12 @@ impl<M: Machine> Replica<M> {
                 self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
             }
             Ok(Some(leader)) => self.with_timeout(leader.read(context())).await.and_then(|read| read),
-            Err(why) => Err(why),
+            Err(error) => Err(error),
         };
         match confirmed {
             Ok(index) => self.wait_until_executed(index).await,
-            Err(_) => self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY).await,
+            Err(_) => self.host.sleep_until(self.host.now() + RETRY_DELAY).await,
         }
-        confirmed.is_ok().then_some(by)
+        confirmed.is_ok().then_some(confirmed_by)
     }
 }

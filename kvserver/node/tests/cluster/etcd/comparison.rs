@@ -38,16 +38,17 @@ impl Etcd {
     fn start() -> Etcd {
         let free = free_addresses(2).expect("two ports are free");
         let folder = TempDir::new().expect("a temporary directory can be created");
-        let (own, peer) = (format!("http://{}", free[0]), format!("http://{}", free[1]));
+        let client_url = format!("http://{}", free[0]);
+        let peer = format!("http://{}", free[1]);
         let mut command = Command::new("etcd");
         command
             .arg("--data-dir")
             .arg(folder.path().join("data"))
-            .args(["--listen-client-urls", &own, "--advertise-client-urls", &own])
+            .args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync", "--bcrypt-cost=4"]);
-        let says = File::create(folder.path().join("log")).expect("the file can be created");
-        let process = Process::start(&mut command, says).expect("etcd is installed");
+        let log = File::create(folder.path().join("log")).expect("the file can be created");
+        let process = Process::start(&mut command, log).expect("etcd is installed");
         testkit::wait_until("etcd responds", || {
             TcpStream::connect(free[0]).is_ok()
                 && json(free[0], "kv/range", &serde_json::json!({"key": "YQ=="})).is_ok()
@@ -77,25 +78,28 @@ struct ServerPair {
 }
 
 /// Removes cluster-specific fields, and sorts leases because etcd returns them in order of expiry.
-fn normalize(mut answer: Value) -> Value {
-    if let Some(leases) = answer["leases"].as_array_mut() {
+fn normalize(mut response: Value) -> Value {
+    if let Some(leases) = response["leases"].as_array_mut() {
         leases.sort_by_key(Value::to_string);
     }
-    if let Some(header) = answer["header"].as_object_mut() {
+    if let Some(header) = response["header"].as_object_mut() {
         header.retain(|name, _| name == "revision");
     }
-    answer
+    response
 }
 
 /// Whether a put may preserve the value or lease of a key after an earlier operation has deleted all keys from some key
 /// on. etcd accepts such a transaction, and panics while executing it.
 fn may_crash_etcd<'a>(txn: &'a TxnRequest, deleted_from: &mut Vec<&'a [u8]>) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|one| {
-        let unbounded = one.request_delete_range.iter().filter(|delete| *delete.range_end == [0]);
+    txn.success.iter().chain(&txn.failure).any(|operation| {
+        let unbounded = operation.request_delete_range.iter().filter(|delete| *delete.range_end == [0]);
         deleted_from.extend(unbounded.map(|delete| &*delete.key));
         let is_deleted = |put: &PutRequest| deleted_from.iter().any(|from| *from <= &*put.key);
-        one.request_put.as_ref().is_some_and(|put| (put.ignore_value || put.ignore_lease) && is_deleted(put))
-            || one.request_txn.as_ref().is_some_and(|nested| may_crash_etcd(nested, deleted_from))
+        operation
+            .request_put
+            .as_ref()
+            .is_some_and(|put| (put.ignore_value || put.ignore_lease) && is_deleted(put))
+            || operation.request_txn.as_ref().is_some_and(|nested| may_crash_etcd(nested, deleted_from))
     })
 }
 
@@ -105,9 +109,10 @@ fn has_inverted_range(request: &Value) -> bool {
     let bytes =
         |name| STANDARD.decode(request[name].as_str().unwrap_or_default()).expect("the field is base64");
     match request {
-        Value::Array(all) => all.iter().any(has_inverted_range),
+        Value::Array(values) => values.iter().any(has_inverted_range),
         Value::Object(fields) => {
-            let (key, end) = (bytes("key"), bytes("range_end"));
+            let key = bytes("key");
+            let end = bytes("range_end");
             (!end.is_empty() && end != [0] && end <= key) || fields.values().any(has_inverted_range)
         }
         _ => false,
@@ -152,8 +157,9 @@ impl ServerPair {
 
     /// Compares all keys, and returns the revision. Afterwards, even a stale read from our current server is up to date.
     async fn compare_keys(&mut self) -> i64 {
-        let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
-        self.ask::<RangeResponse>("etcdserverpb.KV/Range", &all).await
+        let all_keys =
+            RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
+        self.ask::<RangeResponse>("etcdserverpb.KV/Range", &all_keys).await
     }
 
     async fn catch_up_if(&mut self, may_be_stale: bool) {
@@ -163,40 +169,41 @@ impl ServerPair {
     }
 
     /// Sends a gRPC request to both servers and checks that the responses are equal.
-    async fn ask<A>(&mut self, method: &str, question: &(impl Message + Debug)) -> i64
+    async fn ask<A>(&mut self, method: &str, request: &(impl Message + Debug)) -> i64
     where
         A: Message + Default + Debug + Serialize,
     {
         let [ours, theirs] = [0, 1].map(async |side: usize| {
             let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
-            self.clients[side].call_with::<A>(method, token.as_slice(), question).await
+            self.clients[side].call_with::<A>(method, token.as_slice(), request).await
         });
         let ours: Result<A, CallError> = ours.await;
-        let value = |answer: Result<A, CallError>| {
-            answer.map(|answer| normalize(serde_json::to_value(answer).expect("the JSON is valid")))
+        let value = |response: Result<A, CallError>| {
+            response.map(|response| normalize(serde_json::to_value(response).expect("the JSON is valid")))
         };
-        let (ours, theirs) = (value(ours), value(theirs.await));
-        assert_eq!(ours, theirs, "{method} {question:?}");
+        let ours = value(ours);
+        let theirs = value(theirs.await);
+        assert_eq!(ours, theirs, "{method} {request:?}");
         self.last_error = ours.clone().err();
         self.compared += 1;
-        let revision = ours.ok().and_then(|answer| answer["header"]["revision"].as_str()?.parse().ok());
+        let revision = ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
-    fn ask_json(&mut self, path: &str, question: &impl Serialize) -> i64 {
+    fn ask_json(&mut self, path: &str, request: &impl Serialize) -> i64 {
         let [ours, theirs] = [0, 1].map(|side| {
             let token = self.tokens.as_ref().map(|tokens| tokens[side].as_str());
-            json_with(self.addresses[side], path, token, question).map(normalize)
+            json_with(self.addresses[side], path, token, request).map(normalize)
         });
         self.last_error = ours.clone().err();
-        assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(question).expect("the JSON is valid"));
+        assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(request).expect("the JSON is valid"));
         self.compared += 1;
-        let revision = ours.ok().and_then(|answer| answer["header"]["revision"].as_str()?.parse().ok());
+        let revision = ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
     /// Sends one random request. Returns the revision, if there is one.
-    async fn step(&mut self, chance: &mut Rng, last: i64, as_json: bool, compacts: bool) -> i64 {
+    async fn step(&mut self, rng: &mut Rng, last: i64, as_json: bool, may_compact: bool) -> i64 {
         macro_rules! ask {
             ($method:literal, $path:literal, $answer:ty, $question:expr) => {{
                 let question = $question;
@@ -210,59 +217,46 @@ impl ServerPair {
                 }
             }};
         }
-        let choice = chance.u8(..100);
-        if choice == 0 && compacts {
+        let choice = rng.u8(..100);
+        if choice == 0 && may_compact {
             self.last_compaction = last;
             // A watch that is behind would end.
             self.compare_watches().await;
         }
         self.rotate();
         match choice {
-            0 if compacts => ask!(
-                "KV/Compact",
-                "kv/compaction",
-                CompactionResponse,
+            0 if may_compact => {
                 // etcd accepts revision 0 on a new store, which the manual lists as a difference.
-                CompactionRequest {
-                    revision: Some(chance.i64(0..=last + 1)).filter(|at| *at > 0).unwrap_or(-1),
-                    physical: true
-                }
-            ),
-            0..6 => ask!(
-                "Lease/LeaseGrant",
-                "lease/grant",
-                LeaseGrantResponse,
-                LeaseGrantRequest {
-                    TTL: if chance.bool() { 9_000_000_001 } else { chance.i64(10_000..20_000) },
-                    ID: random::lease(chance)
-                }
-            ),
-            6..9 => ask!(
-                "Lease/LeaseRevoke",
-                "lease/revoke",
-                LeaseRevokeResponse,
-                LeaseRevokeRequest { ID: if chance.u8(..8) == 0 { 0 } else { random::lease(chance) } }
-            ),
+                let revision = Some(rng.i64(0..=last + 1)).filter(|revision| *revision > 0).unwrap_or(-1);
+                let request = CompactionRequest { revision, physical: true };
+                ask!("KV/Compact", "kv/compaction", CompactionResponse, request)
+            }
+            0..6 => {
+                let ttl = if rng.bool() { 9_000_000_001 } else { rng.i64(10_000..20_000) };
+                let request = LeaseGrantRequest { TTL: ttl, ID: random::lease(rng) };
+                ask!("Lease/LeaseGrant", "lease/grant", LeaseGrantResponse, request)
+            }
+            6..9 => {
+                let request =
+                    LeaseRevokeRequest { ID: if rng.u8(..8) == 0 { 0 } else { random::lease(rng) } };
+                ask!("Lease/LeaseRevoke", "lease/revoke", LeaseRevokeResponse, request)
+            }
             // Right after a compaction, etcd responds with the hash from before it.
             9 if last > self.last_compaction => {
                 self.catch_up_if(true).await;
-                ask!(
-                    "Maintenance/HashKV",
-                    "maintenance/hashkv",
-                    HashKVResponse,
-                    HashKVRequest { revision: 0 }
-                )
+                let request = HashKVRequest { revision: 0 };
+                ask!("Maintenance/HashKV", "maintenance/hashkv", HashKVResponse, request)
             }
             9..12 => ask!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {}),
             12..40 => {
-                let range = random::range(chance, last);
+                let range = random::range(rng, last);
                 self.catch_up_if(range.serializable).await;
                 ask!("KV/Range", "kv/range", RangeResponse, range)
             }
-            40..55 => ask!("KV/Put", "kv/put", PutResponse, random::put(chance)),
-            55..65 => ask!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(chance)),
+            40..55 => ask!("KV/Put", "kv/put", PutResponse, random::put(rng)),
+            55..65 => ask!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(rng)),
             _ => {
-                let txn = std::iter::repeat_with(|| random::txn(chance, last, 0))
+                let txn = std::iter::repeat_with(|| random::txn(rng, last, 0))
                     .find(|txn| !may_crash_etcd(txn, &mut Vec::new()));
                 let txn = txn.expect("the iterator is endless");
                 self.catch_up_if(is_serializable(&txn)).await;
@@ -272,7 +266,7 @@ impl ServerPair {
     }
 
     /// Sends one random request about users and roles.
-    async fn manage_users(&mut self, chance: &mut Rng, as_json: bool) {
+    async fn manage_users(&mut self, rng: &mut Rng, as_json: bool) {
         macro_rules! ask {
             ($method:literal, $path:literal, $answer:ty, $question:expr) => {{
                 let question = $question;
@@ -284,15 +278,16 @@ impl ServerPair {
             }};
         }
         // If root lost its rights, the rest of the run would compare little.
-        let (name, other) =
-            (USERS[chance.usize(..USERS.len())].to_owned(), USERS[chance.usize(1..USERS.len())].to_owned());
-        let role = ["root", "", "a", "a", "a", "b", "b", "b", "c", "c"][chance.usize(..10)].to_owned();
-        let (permission, password) = (random::permission(chance), PASSWORD.to_owned());
+        let name = USERS[rng.usize(..USERS.len())].to_owned();
+        let other = USERS[rng.usize(1..USERS.len())].to_owned();
+        let role = ["root", "", "a", "a", "a", "b", "b", "b", "c", "c"][rng.usize(..10)].to_owned();
+        let permission = random::permission(rng);
+        let password = PASSWORD.to_owned();
         let Permission { key, range_end, .. } = permission.clone();
-        match chance.u8(..100) {
+        match rng.u8(..100) {
             0..3 => {
-                let options = Some(UserAddOptions { no_password: chance.u8(..8) == 0 });
-                let name = if chance.u8(..10) == 0 { String::new() } else { name };
+                let options = Some(UserAddOptions { no_password: rng.u8(..8) == 0 });
+                let name = if rng.u8(..10) == 0 { String::new() } else { name };
                 ask!("UserAdd", "user/add", AuthResponse, AuthUserAddRequest { name, password, options })
             }
             3 => ask!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other }),
@@ -301,26 +296,22 @@ impl ServerPair {
                 ask!("UserChangePassword", "user/changepw", AuthResponse, request)
             }
             5..8 => ask!("AuthEnable", "enable", AuthResponse, AuthRequest {}),
-            8 if chance.bool() => ask!("AuthDisable", "disable", AuthResponse, AuthRequest {}),
+            8 if rng.bool() => ask!("AuthDisable", "disable", AuthResponse, AuthRequest {}),
             8..12 => ask!("AuthStatus", "status", AuthStatusResponse, AuthRequest {}),
-            12..22 => ask!(
-                "UserGrantRole",
-                "user/grant",
-                AuthResponse,
-                AuthUserGrantRoleRequest { user: name, role }
-            ),
-            22..28 => ask!(
-                "UserRevokeRole",
-                "user/revoke",
-                AuthResponse,
-                AuthUserRevokeRoleRequest { name: other, role }
-            ),
+            12..22 => {
+                let request = AuthUserGrantRoleRequest { user: name, role };
+                ask!("UserGrantRole", "user/grant", AuthResponse, request)
+            }
+            22..28 => {
+                let request = AuthUserRevokeRoleRequest { name: other, role };
+                ask!("UserRevokeRole", "user/revoke", AuthResponse, request)
+            }
             28..36 => ask!("RoleAdd", "role/add", AuthResponse, AuthNameRequest { name: role }),
             36 if role != "root" => ask!("RoleDelete", "role/delete", AuthResponse, AuthRoleRequest { role }),
             36..62 => {
                 let request = AuthRoleGrantPermissionRequest {
                     name: role,
-                    perm: (chance.u8(..20) > 0).then_some(permission),
+                    perm: (rng.u8(..20) > 0).then_some(permission),
                 };
                 ask!("RoleGrantPermission", "role/grant", AuthResponse, request)
             }
@@ -340,7 +331,10 @@ impl ServerPair {
         let request = AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
         let [ours, theirs] = self.addresses.map(|address| json(address, "auth/authenticate", &request));
         assert_eq!(ours.as_ref().err(), theirs.as_ref().err(), "login of {name}");
-        Some([ours.ok()?, theirs.ok()?].map(|answer| answer["token"].as_str().expect("a token").to_owned()))
+        Some(
+            [ours.ok()?, theirs.ok()?]
+                .map(|response| response["token"].as_str().expect("a token").to_owned()),
+        )
     }
 }
 
@@ -352,32 +346,34 @@ fn responses_match_etcd() {
         std::env::var("RAFTLAB_COMPARISON_MINUTES").map_or(0, |text| text.parse().expect("a number"));
     let end = Instant::now() + Duration::from_secs(60 * minutes);
     for seed in (1..).take_while(|seed| *seed == 1 || Instant::now() < end) {
-        let (servers, etcd) = (start_cluster(3), Etcd::start());
+        let servers = start_cluster(3);
+        let etcd = Etcd::start();
         labrpc::real::run(compare_responses(&servers, &etcd, seed)).expect("the runtime starts");
     }
 }
 
 async fn compare_responses(servers: &Cluster, etcd: &Etcd, seed: u64) {
     const STEPS: usize = 30_000;
-    let (chance, mut last) = (&mut Rng::with_seed(seed), 1);
-    let mut both = ServerPair::connect(servers, etcd).await;
-    both.open_watch_streams().await;
+    let rng = &mut Rng::with_seed(seed);
+    let mut last = 1;
+    let mut pair = ServerPair::connect(servers, etcd).await;
+    pair.open_watch_streams().await;
     for step in 1..=STEPS {
         // JSON is used less often, because each JSON request opens a new connection.
-        let as_json = chance.u8(..4) == 0;
-        last = last.max(both.step(chance, last, as_json, true).await);
-        if chance.u8(..50) == 0 {
-            both.change_watches(chance, last).await;
+        let as_json = rng.u8(..4) == 0;
+        last = last.max(pair.step(rng, last, as_json, true).await);
+        if rng.u8(..50) == 0 {
+            pair.change_watches(rng, last).await;
         }
         if step % 5_000 == 0 {
-            last = both.compare_expiry(chance).await;
+            last = pair.compare_expiry(rng).await;
         }
     }
-    both.compare_watches().await;
-    let events: usize = both.watch_streams.iter().map(|streams| streams.compared).sum();
+    pair.compare_watches().await;
+    let events: usize = pair.watch_streams.iter().map(|streams| streams.compared).sum();
     println!(
         "seed {seed}: {} requests and {events} events were compared, up to revision {last}",
-        both.compared
+        pair.compared
     );
     assert!(events > 1_000);
 }
@@ -386,37 +382,42 @@ async fn compare_responses(servers: &Cluster, etcd: &Etcd, seed: u64) {
 #[ignore = "needs etcd: cargo test -p kv-node -- --ignored etcd"]
 fn permissions_match_etcd() {
     const REQUESTS: usize = 30_000;
-    let (server, etcd, chance) = (start_cluster(1), Etcd::start(), &mut Rng::with_seed(2));
+    let server = start_cluster(1);
+    let etcd = Etcd::start();
+    let rng = &mut Rng::with_seed(2);
     let compare = async {
-        let mut both = ServerPair::connect(&server, &etcd).await;
-        let (mut tokens, mut last, mut denied, mut allowed) = (USERS.map(|_| None), 1, 0, 0);
+        let mut pair = ServerPair::connect(&server, &etcd).await;
+        let mut tokens = USERS.map(|_| None);
+        let mut last = 1;
+        let mut denied = 0;
+        let mut allowed = 0;
         for _ in 0..REQUESTS {
-            let (manages, as_json) = (chance.u8(..5) == 0, chance.u8(..4) == 0);
-            let user = if manages && chance.u8(..4) > 0 { 0 } else { chance.usize(..USERS.len()) };
+            let is_admin_step = rng.u8(..5) == 0;
+            let as_json = rng.u8(..4) == 0;
+            let user = if is_admin_step && rng.u8(..4) > 0 { 0 } else { rng.usize(..USERS.len()) };
             // Failed logins are slowed down, so they have to be rare.
-            if tokens[user].is_none() && chance.u8(..if user == 0 { 2 } else { 60 }) == 0 {
-                tokens[user] =
-                    both.log_in(USERS[user], if chance.u8(..10) == 0 { "wrong" } else { PASSWORD });
+            if tokens[user].is_none() && rng.u8(..if user == 0 { 2 } else { 60 }) == 0 {
+                tokens[user] = pair.log_in(USERS[user], if rng.u8(..10) == 0 { "wrong" } else { PASSWORD });
             }
-            both.tokens = tokens[user].clone();
-            match chance.u8(..100) {
-                _ if manages => both.manage_users(chance, as_json).await,
+            pair.tokens = tokens[user].clone();
+            match rng.u8(..100) {
+                _ if is_admin_step => pair.manage_users(rng, as_json).await,
                 0..4 => {
-                    both.compare_watch_permission(chance).await;
+                    pair.compare_watch_permission(rng).await;
                     continue;
                 }
-                _ => last = last.max(both.step(chance, last, as_json, true).await),
+                _ => last = last.max(pair.step(rng, last, as_json, true).await),
             }
-            match &both.last_error {
+            match &pair.last_error {
                 Some((16, _)) => tokens[user] = None,
                 Some((7, _)) => denied += 1,
-                None if user > 0 && both.tokens.is_some() => allowed += 1,
+                None if user > 0 && pair.tokens.is_some() => allowed += 1,
                 _ => {}
             }
         }
         println!(
             "{} requests were compared; of the ordinary users', {allowed} succeeded and {denied} were denied",
-            both.compared
+            pair.compared
         );
         assert!(allowed > REQUESTS / 20 && denied > REQUESTS / 20);
     };

@@ -19,12 +19,12 @@ pub(crate) fn has_magic(file: &[u8]) -> bool {
     number(file, PAGE_HEADER_BYTES, 4) == Some(MAGIC as usize)
 }
 
-fn slice(bytes: &[u8], at: usize, length: usize) -> Option<&[u8]> {
-    bytes.get(at..)?.get(..length)
+fn slice(bytes: &[u8], offset: usize, length: usize) -> Option<&[u8]> {
+    bytes.get(offset..)?.get(..length)
 }
 
-fn number(bytes: &[u8], at: usize, length: usize) -> Option<usize> {
-    slice(bytes, at, length)?
+fn number(bytes: &[u8], offset: usize, length: usize) -> Option<usize> {
+    slice(bytes, offset, length)?
         .iter()
         .rev()
         .try_fold(0_usize, |sum, byte| sum.checked_mul(256)?.checked_add(usize::from(*byte)))
@@ -32,15 +32,16 @@ fn number(bytes: &[u8], at: usize, length: usize) -> Option<usize> {
 
 impl<'a> Database<'a> {
     pub(crate) fn open(file: &'a [u8]) -> Option<Database<'a>> {
-        let valid = |at: usize| {
-            let (meta, sum) = slice(file, at + PAGE_HEADER_BYTES, META_BYTES + 8)?.split_at(META_BYTES);
+        let read_meta = |offset: usize| {
+            let (meta, stored_checksum) =
+                slice(file, offset + PAGE_HEADER_BYTES, META_BYTES + 8)?.split_at(META_BYTES);
             let is_known = number(meta, 0, 4)? == MAGIC as usize && number(meta, 4, 4)? == VERSION as usize;
-            (is_known && sum == checksum(meta).to_le_bytes()).then_some(meta)
+            (is_known && stored_checksum == checksum(meta).to_le_bytes()).then_some(meta)
         };
         // bbolt falls back to the other header if one is invalid. A snapshot would then silently lack its last writes.
-        let first = valid(0)?;
+        let first = read_meta(0)?;
         let page_size = number(first, 8, 4).filter(|size| PAGE_SIZES.contains(size))?;
-        let meta = [valid(page_size)?, first].into_iter().max_by_key(|meta| number(meta, 48, 8))?;
+        let meta = [read_meta(page_size)?, first].into_iter().max_by_key(|meta| number(meta, 48, 8))?;
         let file = file.get(..number(meta, 40, 8)?.checked_mul(page_size)?)?;
         Some(Database { file, page_size, root: number(meta, 16, 8)? })
     }
@@ -68,26 +69,28 @@ impl<'a> Database<'a> {
     }
 
     fn entries(&self, root: &'a [u8]) -> Option<Vec<Entry<'a>>> {
-        let (mut entries, mut pending) = (Vec::<Entry<'a>>::new(), vec![root]);
+        let mut entries = Vec::<Entry<'a>>::new();
+        let mut pending = vec![root];
         // In a valid tree, no page occurs twice.
         let mut pages_left = self.file.len() / self.page_size;
         while let Some(page) = pending.pop() {
-            let elements = (0..number(page, 10, 2)?).map(|place| PAGE_HEADER_BYTES + place * ELEMENT_BYTES);
+            let elements = (0..number(page, 10, 2)?).map(|index| PAGE_HEADER_BYTES + index * ELEMENT_BYTES);
             match u16::try_from(number(page, 8, 2)?).ok()? {
                 BRANCH_PAGE => {
-                    for at in elements.rev() {
+                    for offset in elements.rev() {
                         pages_left = pages_left.checked_sub(1)?;
-                        pending.push(self.page(number(page, at + 8, 8)?)?);
+                        pending.push(self.page(number(page, offset + 8, 8)?)?);
                     }
                 }
                 LEAF_PAGE => {
-                    for at in elements {
-                        let key_at = at.checked_add(number(page, at + 4, 4)?)?;
-                        let key = slice(page, key_at, number(page, at + 8, 4)?)?;
+                    for offset in elements {
+                        let key_offset = offset.checked_add(number(page, offset + 4, 4)?)?;
+                        let key = slice(page, key_offset, number(page, offset + 8, 4)?)?;
                         if entries.last().is_some_and(|(previous, _)| *previous >= key) {
                             return None;
                         }
-                        entries.push((key, slice(page, key_at + key.len(), number(page, at + 12, 4)?)?));
+                        entries
+                            .push((key, slice(page, key_offset + key.len(), number(page, offset + 12, 4)?)?));
                     }
                 }
                 _ => return None,

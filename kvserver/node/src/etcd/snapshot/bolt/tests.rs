@@ -5,10 +5,10 @@ use fastrand::Rng;
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
-fn random_entries(chance: &mut Rng, count: u32) -> Entries {
+fn random_entries(rng: &mut Rng, count: u32) -> Entries {
     let mut value = || {
-        let max_length = if chance.u8(..20) == 0 { 10_000 } else { 1_500 };
-        vec![chance.u8(..); chance.usize(..max_length)]
+        let max_length = if rng.u8(..20) == 0 { 10_000 } else { 1_500 };
+        vec![rng.u8(..); rng.usize(..max_length)]
     };
     (0..count).map(|key| (key.to_be_bytes().to_vec(), value())).collect()
 }
@@ -31,9 +31,9 @@ fn read(file: &[u8], name: &str) -> Option<Entries> {
 
 #[test]
 fn buckets_of_any_size_are_read_back() {
-    let mut chance = Rng::with_seed(1);
+    let mut rng = Rng::with_seed(1);
     for count in [0, 1, 5, 400, 1_500] {
-        let buckets = [("a", random_entries(&mut chance, count)), ("b", random_entries(&mut chance, 3))];
+        let buckets = [("a", random_entries(&mut rng, count)), ("b", random_entries(&mut rng, 3))];
         let file = write(&buckets);
         for (name, entries) in buckets.into_iter().chain([("missing", Vec::new())]) {
             assert_eq!(read(&file, name), Some(entries), "{count} entries");
@@ -43,14 +43,15 @@ fn buckets_of_any_size_are_read_back() {
 
 #[test]
 fn corrupted_files_never_cause_a_panic_or_an_endless_loop() {
-    let mut chance = Rng::with_seed(2);
-    let whole = write(&[("a", random_entries(&mut chance, 20))]);
+    let mut rng = Rng::with_seed(2);
+    let original = write(&[("a", random_entries(&mut rng, 20))]);
     let mut rejected = 0;
     for _ in 0..3_000 {
-        assert_eq!(read(&whole[..chance.usize(..whole.len())], "a"), None);
+        assert_eq!(read(&original[..rng.usize(..original.len())], "a"), None);
         // The structure is at the start of each page.
-        let (mut file, at) = (whole.clone(), chance.usize(..whole.len() / 4096) * 4096 + chance.usize(..80));
-        file[at] = if chance.bool() { chance.u8(..16) } else { chance.u8(..) };
+        let mut file = original.clone();
+        let offset = rng.usize(..original.len() / 4096) * 4096 + rng.usize(..80);
+        file[offset] = if rng.bool() { rng.u8(..16) } else { rng.u8(..) };
         rejected += usize::from(read(&file, "a").is_none());
     }
     assert!(rejected > 1_000, "only {rejected} were rejected");

@@ -84,14 +84,16 @@ impl Writer {
     /// Returns the tree's root page.
     fn add_tree(&mut self, bucket: Bucket) -> u64 {
         let size = |(key, value): &(Vec<u8>, Value)| ELEMENT_BYTES + key.len() + value.len();
-        let (mut level, mut start) = (Vec::new(), 0);
+        let mut level = Vec::new();
+        let mut start = 0;
         // An empty bucket also has a leaf.
         while start < bucket.len() || level.is_empty() {
-            let (mut end, mut bytes) = (start, 0);
-            while let Some(next) = bucket.get(end).map(size)
-                && (end == start || PAGE_HEADER_BYTES + bytes + next <= PAGE_SIZE)
+            let mut end = start;
+            let mut bytes = 0;
+            while let Some(entry_bytes) = bucket.get(end).map(size)
+                && (end == start || PAGE_HEADER_BYTES + bytes + entry_bytes <= PAGE_SIZE)
             {
-                (end, bytes) = (end + 1, bytes + next);
+                (end, bytes) = (end + 1, bytes + entry_bytes);
             }
             let first_key = bucket.get(start).map(|(key, _)| key.clone()).unwrap_or_default();
             level.push((first_key, self.add_node(Node::Leaf(self.buckets.len(), start..end), bytes)));
@@ -100,9 +102,10 @@ impl Writer {
         self.buckets.push(bucket);
         while level.len() > 1 {
             // bbolt panics when it rebalances a branch with a single child, so the children are spread evenly.
-            let (count, branches) = (level.len(), level.len().div_ceil(MAX_CHILDREN));
-            let branch = |place: usize| {
-                let children = level[place * count / branches..(place + 1) * count / branches].to_vec();
+            let count = level.len();
+            let branches = level.len().div_ceil(MAX_CHILDREN);
+            let branch = |index: usize| {
+                let children = level[index * count / branches..(index + 1) * count / branches].to_vec();
                 let bytes = children.iter().map(|(key, _)| ELEMENT_BYTES + key.len()).sum();
                 (children[0].0.clone(), self.add_node(Node::Branch(children), bytes))
             };
@@ -123,22 +126,23 @@ impl Writer {
     fn meta(&self, id: u64) -> Vec<u8> {
         let mut meta = [MAGIC, VERSION, PAGE_SIZE as u32, 0].map(u32::to_le_bytes).concat();
         meta.extend([self.root, 0, 2, self.page_count(), id].map(u64::to_le_bytes).concat());
-        let (pages, sum) = (id..id + 1, checksum(&meta).to_le_bytes().to_vec());
+        let pages = id..id + 1;
+        let sum = checksum(&meta).to_le_bytes().to_vec();
         padded(&pages, [page_header(&pages, META_PAGE, 0), meta, sum].concat())
     }
 
     fn encode(&self, pages: &Range<u64>, node: &Node) -> Vec<u8> {
         let mut data = Vec::new();
         let offset =
-            |count: usize, place: usize, data: &[u8]| ((count - place) * ELEMENT_BYTES + data.len()) as u32;
+            |count: usize, index: usize, data: &[u8]| ((count - index) * ELEMENT_BYTES + data.len()) as u32;
         let mut page;
         match node {
             Node::Leaf(bucket, range) => {
                 let flags = if bucket + 1 == self.buckets.len() { BUCKET_FLAG } else { 0 };
                 page = page_header(pages, LEAF_PAGE, range.len());
-                for (place, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate() {
+                for (index, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate() {
                     let element =
-                        [flags, offset(range.len(), place, &data), key.len() as u32, value.len() as u32];
+                        [flags, offset(range.len(), index, &data), key.len() as u32, value.len() as u32];
                     page.extend(element.map(u32::to_le_bytes).as_flattened());
                     data.extend(key);
                     value.append_to(&mut data);
@@ -146,9 +150,9 @@ impl Writer {
             }
             Node::Branch(children) => {
                 page = page_header(pages, BRANCH_PAGE, children.len());
-                for (place, (key, child)) in children.iter().enumerate() {
+                for (index, (key, child)) in children.iter().enumerate() {
                     page.extend(
-                        [offset(children.len(), place, &data), key.len() as u32]
+                        [offset(children.len(), index, &data), key.len() as u32]
                             .map(u32::to_le_bytes)
                             .as_flattened(),
                     );

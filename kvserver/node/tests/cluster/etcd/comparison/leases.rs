@@ -21,13 +21,13 @@ impl ServerPair {
     }
 
     /// Lets a lease with keys expire, while others are replaced just when their time is up. Returns the revision.
-    pub(super) async fn compare_expiry(&mut self, chance: &mut Rng) -> i64 {
+    pub(super) async fn compare_expiry(&mut self, rng: &mut Rng) -> i64 {
         const EXPIRING: i64 = 1;
         const REPLACED: std::ops::Range<i64> = 100..120;
-        let mut promised = Instant::now() + TTL;
+        let mut promised_until = Instant::now() + TTL;
         self.grant_again(EXPIRING, TTL).await;
         for _ in 0..3 {
-            let put = PutRequest { lease: EXPIRING, ..random::put(chance) };
+            let put = PutRequest { lease: EXPIRING, ..random::put(rng) };
             self.ask::<PutResponse>("etcdserverpb.KV/Put", &put).await;
         }
         let mut due = Vec::new();
@@ -37,9 +37,9 @@ impl ServerPair {
             self.ask::<LeaseRevokeResponse>("etcdserverpb.Lease/LeaseRevoke", &LeaseRevokeRequest { ID: id })
                 .await;
         }
-        if chance.bool() && Instant::now() + TTL / 2 < promised {
-            sleep_until(promised - TTL / 2).await;
-            promised = Instant::now() + TTL;
+        if rng.bool() && Instant::now() + TTL / 2 < promised_until {
+            sleep_until(promised_until - TTL / 2).await;
+            promised_until = Instant::now() + TTL;
             for client in &self.clients {
                 let renewal = LeaseKeepAliveRequest { ID: EXPIRING };
                 let response =
@@ -63,10 +63,10 @@ impl ServerPair {
                 let remaining =
                     || client.call::<LeaseTimeToLiveResponse>("etcdserverpb.Lease/LeaseTimeToLive", &request);
                 while remaining().await.expect("a leader exists").grantedTTL > 0 {
-                    assert!(Instant::now() < promised + testkit::TIMEOUT, "the lease does not expire");
+                    assert!(Instant::now() < promised_until + testkit::TIMEOUT, "the lease does not expire");
                     sleep(Duration::from_millis(20)).await;
                 }
-                assert!(Instant::now() >= promised, "the lease expired early");
+                assert!(Instant::now() >= promised_until, "the lease expired early");
             }
         };
         futures::join!(replace, expire);

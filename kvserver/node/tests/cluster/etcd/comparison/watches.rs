@@ -68,7 +68,8 @@ impl WatchStream {
 
     /// Receives everything up to this revision.
     async fn catch_up(&mut self, revision: i64) {
-        let (start, mut progress) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut progress = 0;
         while progress < revision || !self.cancelling.is_empty() {
             assert!(
                 start.elapsed() < testkit::TIMEOUT,
@@ -99,13 +100,17 @@ impl ServerPair {
             self.rotate();
             let mut sides = Vec::new();
             for client in &self.clients {
-                let (stream, (active, cancelling, received)) =
-                    (client.open("etcdserverpb.Watch/Watch").await, Default::default());
-                let mut side = WatchStream { stream, active, cancelling, received };
-                let (key, range_end) = (vec![0].into(), vec![0].into());
-                let all =
+                let mut side = WatchStream {
+                    stream: client.open("etcdserverpb.Watch/Watch").await,
+                    active: BTreeSet::new(),
+                    cancelling: BTreeSet::new(),
+                    received: BTreeMap::new(),
+                };
+                let key = vec![0].into();
+                let range_end = vec![0].into();
+                let all_keys =
                     WatchCreateRequest { key, range_end, prev_kv: true, ..WatchCreateRequest::default() };
-                assert_eq!(side.create(all).await.watch_id, PERMANENT_WATCH);
+                assert_eq!(side.create(all_keys).await.watch_id, PERMANENT_WATCH);
                 sides.push(side);
             }
             self.watch_streams.push(StreamPair { sides, compared: 0 });
@@ -131,27 +136,28 @@ impl ServerPair {
     }
 
     /// Creates or cancels a watch on one of the streams.
-    pub(super) async fn change_watches(&mut self, chance: &mut Rng, last: i64) {
-        let which = chance.usize(..self.watch_streams.len());
+    pub(super) async fn change_watches(&mut self, rng: &mut Rng, last: i64) {
+        let index = rng.usize(..self.watch_streams.len());
         let mut active =
-            self.watch_streams[which].sides[0].active.iter().copied().filter(|id| *id != PERMANENT_WATCH);
-        if let Some(id) = active.nth(chance.usize(..12)) {
+            self.watch_streams[index].sides[0].active.iter().copied().filter(|id| *id != PERMANENT_WATCH);
+        if let Some(id) = active.nth(rng.usize(..12)) {
             self.compare_watches().await;
-            self.watch_streams[which].sides.iter_mut().for_each(|side| side.cancel(id));
+            self.watch_streams[index].sides.iter_mut().for_each(|side| side.cancel(id));
         } else {
-            let RangeRequest { key, range_end, .. } = random::range(chance, 0);
-            let (starts_earlier, names_id) = (chance.u8(..4) == 0, chance.bool());
-            let earlier = (last - chance.i64(0..200)).max(1);
+            let RangeRequest { key, range_end, .. } = random::range(rng, 0);
+            let starts_earlier = rng.u8(..4) == 0;
+            let has_id = rng.bool();
+            let earlier = (last - rng.i64(0..200)).max(1);
             let request = WatchCreateRequest {
                 key,
                 range_end,
                 start_revision: if starts_earlier { earlier } else { 0 },
-                filters: (0..2).filter(|_| chance.u8(..5) == 0).collect(),
-                prev_kv: chance.bool(),
-                watch_id: if names_id { chance.i64(1..10) } else { 0 },
+                filters: (0..2).filter(|_| rng.u8(..5) == 0).collect(),
+                prev_kv: rng.bool(),
+                watch_id: if has_id { rng.i64(1..10) } else { 0 },
                 ..WatchCreateRequest::default()
             };
-            let sides = &mut self.watch_streams[which].sides;
+            let sides = &mut self.watch_streams[index].sides;
             let ours = sides[0].create(request.clone()).await;
             assert_eq!(ours, sides[1].create(request.clone()).await, "{request:?}");
         }
@@ -159,14 +165,15 @@ impl ServerPair {
     }
 
     /// Starts a random watch on both servers, and checks that both accept it or refuse it for the same reason.
-    pub(super) async fn compare_watch_permission(&self, chance: &mut Rng) {
-        let RangeRequest { key, range_end, .. } = random::range(chance, 0);
+    pub(super) async fn compare_watch_permission(&self, rng: &mut Rng) {
+        let RangeRequest { key, range_end, .. } = random::range(rng, 0);
         // For a watch without an upper bound, etcd checks only the permission for the first key.
         if *range_end == [0] {
             return;
         }
         let create_request = Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
-        let (request, mut answers) = (WatchRequest { create_request, ..WatchRequest::default() }, Vec::new());
+        let request = WatchRequest { create_request, ..WatchRequest::default() };
+        let mut responses = Vec::new();
         if has_inverted_range(&serde_json::json!(request)) {
             return;
         }
@@ -174,10 +181,12 @@ impl ServerPair {
             let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
             let mut stream = client.open_with("etcdserverpb.Watch/Watch", token.as_slice()).await;
             stream.send_message(&request);
-            let answer = stream.next::<WatchResponse>().await;
-            answers.push(answer.map(|answer| answer.map(|answer| WatchResponse { header: None, ..answer })));
+            let response = stream.next::<WatchResponse>().await;
+            responses.push(
+                response.map(|response| response.map(|response| WatchResponse { header: None, ..response })),
+            );
             stream.cancel();
         }
-        assert_eq!(answers[0], answers[1], "{request:?}");
+        assert_eq!(responses[0], responses[1], "{request:?}");
     }
 }

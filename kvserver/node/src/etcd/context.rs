@@ -1,76 +1,59 @@
 //! The interface between the protocol and the server.
 
+use crate::access::session::Session;
 use crate::etcd::encoded::EventCache;
 use crate::etcd::messages::ResponseHeader;
 use crate::etcd::status::Status;
-use crate::replication::{Machine, Replica, StoreMachine};
+use crate::replication::Replica;
+use crate::requests::node_machine::NodeMachine;
 use kv_cluster::auth::Credentials;
-use kv_cluster::protocol::{Consistency, NodeError, NodeRpc, NodeStatus};
-use kv_http::metrics::{MethodMetrics, Metrics};
+use kv_cluster::protocol::{Consistency, NodeRpc, NodeStatus};
+use kv_http::metrics::MethodMetrics;
 use kv_store::auth::Caller;
 use kv_store::{Answer, Command, Operation, Read, Refusal, Requirement, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::ops::Deref;
 use std::rc::Rc;
 use tokio::sync::{Semaphore, watch};
 
 const TOKEN: http::HeaderName = http::HeaderName::from_static("token");
 
-/// A cluster member, running on its own thread, as one client sees it. Its calls check that client's permissions.
-pub trait Node: NodeRpc + Clone + 'static {
-    /// The state machine that Raft replicates on this server.
-    type Machine: Machine + AsMut<StoreMachine>;
-
-    /// Returns the server's replica of the store.
-    ///
-    /// # Errors
-    /// Returns an error if the cluster runs a different service, or the server has been removed from it.
-    fn replica(&self) -> Result<&Replica<Self::Machine>, NodeError>;
-
-    /// Returns the server as the same client sees it with these credentials.
-    fn with_credentials(&self, credentials: Credentials) -> Self;
-
+impl Session {
     /// Whether the client has connected with TLS, but without a certificate that is enough on its own.
-    fn lacks_certificate(&self) -> bool;
-
-    /// Returns a function that tells whether the client has to be identified again since this call.
-    fn watch_identity(&self) -> impl Fn() -> bool {
-        || false
+    pub(super) fn lacks_certificate(&self) -> bool {
+        self.client.channel.is_unproven()
     }
 
-    /// Returns the caller if it meets a requirement.
-    fn authorize(&self, requirement: Requirement<'_>) -> impl Future<Output = Result<Caller, NodeError>>;
-
-    /// Waits until this server has applied everything that was committed before this call.
-    fn catch_up(&self) -> impl Future<Output = Result<(), NodeError>>;
-
-    /// Returns the server's metrics.
-    fn metrics(&self) -> &Metrics;
-
-    /// Returns all current and former members.
-    fn known_servers(&self) -> Vec<Server>;
-
     /// Returns the scheme of the cluster's URLs: `http` or `https`.
-    fn scheme(&self) -> &'static str;
-
-    /// Returns the known etcd client addresses of all servers.
-    fn addresses(&self) -> impl Future<Output = BTreeMap<Server, String>>;
+    pub(super) fn scheme(&self) -> &'static str {
+        if self.node.admission.tls.is_some() { "https" } else { "http" }
+    }
 
     /// Returns the servers that report a nearly full disk.
-    fn full_disks(&self) -> impl Future<Output = Vec<Server>>;
+    pub(super) async fn full_disks(&self) -> Vec<Server> {
+        let this_server = self.node.router.engine.wal.space().low.then_some(self.node.settings.me);
+        this_server.into_iter().chain(self.node.health.peers.full_disks().await).collect()
+    }
+
+    /// Returns the known etcd client URLs of all servers.
+    pub(super) async fn client_urls(&self) -> BTreeMap<Server, String> {
+        let this_server = (self.node.settings.me, self.node.settings.etcd.clone());
+        let addresses = self.node.health.peers.etcd_addresses().await.into_iter().chain([this_server]);
+        let url = |address| format!("{}://{address}", self.scheme());
+        addresses.filter_map(|(server, address)| Some((server, url(address?)))).collect()
+    }
 }
 
 /// A server as one client sees it.
 #[derive(Clone)]
-pub(crate) struct ServerContext<N> {
-    pub(crate) node: N,
+pub(crate) struct ServerContext {
+    pub(crate) session: Session,
     pub(crate) shared: Rc<Shared>,
 }
 
-impl<N> Deref for ServerContext<N> {
+impl Deref for ServerContext {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
@@ -98,18 +81,18 @@ impl Shared {
     }
 }
 
-impl<N: Node> ServerContext<N> {
-    pub(crate) fn replica(&self) -> Result<&Replica<N::Machine>, Status> {
-        Ok(self.node.replica()?)
+impl ServerContext {
+    pub(crate) fn replica(&self) -> Result<&Replica<NodeMachine>, Status> {
+        Ok(&self.session.node.router.store()?.replica)
     }
 
     /// Calls `f` with the current state of the store on this server.
     pub(crate) fn with_store<T>(&self, f: impl FnOnce(&Store) -> T) -> Result<T, Status> {
-        Ok(self.replica()?.with_log(|log| f(&log.machine.as_mut().store)))
+        Ok(self.replica()?.with_log(|log| f(&log.machine.store.store)))
     }
 
     pub(crate) fn header(&self, revision: Revision) -> Option<ResponseHeader> {
-        let raft_term = self.node.replica().map_or(0, |replica| replica.raft().state().term);
+        let raft_term = self.replica().map_or(0, |replica| replica.raft().state().term);
         Some(ResponseHeader { cluster_id: self.cluster, member_id: self.me.0.into(), revision, raft_term })
     }
 
@@ -119,16 +102,16 @@ impl<N: Node> ServerContext<N> {
     }
 
     pub(crate) async fn node_status(&self) -> NodeStatus {
-        self.node.clone().status(context()).await
+        self.session.clone().status(context()).await
     }
 
     /// Waits until this server has applied everything that was committed before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), Status> {
-        Ok(self.node.catch_up().await?)
+        Ok(self.session.catch_up().await?)
     }
 
     pub(crate) async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, Status> {
-        Ok(self.node.authorize(requirement).await?)
+        Ok(self.session.authorize(requirement).await?)
     }
 
     /// Uses the credentials in a request's headers, if there are any.
@@ -137,13 +120,13 @@ impl<N: Node> ServerContext<N> {
             return self;
         };
         ServerContext {
-            node: self.node.with_credentials(Credentials::from_header(header.as_bytes())),
+            session: self.session.with_credentials(Credentials::from_header(header.as_bytes())),
             ..self
         }
     }
 
     pub(crate) async fn execute(&self, command: Command) -> Result<Answer, Status> {
-        Ok(self.node.clone().execute(context(), command).await??)
+        Ok(self.session.clone().execute(context(), command).await??)
     }
 
     pub(crate) async fn perform(&self, operation: Operation) -> Result<Answer, Status> {
@@ -157,6 +140,6 @@ impl<N: Node> ServerContext<N> {
 
     pub(crate) async fn find(&self, read: Read, serializable: bool) -> Result<Answer, Status> {
         let consistency = if serializable { Consistency::Stale } else { Consistency::Strong };
-        Ok(self.node.clone().find(context(), read, consistency).await??)
+        Ok(self.session.clone().find(context(), read, consistency).await??)
     }
 }
