@@ -29,7 +29,10 @@ pub(crate) struct Mounted {
     pub(crate) is_exiting: Arc<AtomicBool>,
 }
 
-struct File(Mounted, Box<dyn Blob>);
+struct File {
+    folder: Mounted,
+    blob: Box<dyn Blob>,
+}
 
 impl Mounted {
     fn change<T>(&self, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
@@ -50,11 +53,11 @@ impl Folder for Mounted {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn Blob>> {
-        Ok(Box::new(File(self.clone(), self.disk.open(name)?)))
+        Ok(Box::new(File { folder: self.clone(), blob: self.disk.open(name)? }))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
-        Ok(Box::new(File(self.clone(), self.change(|| self.disk.create(name))?)))
+        Ok(Box::new(File { folder: self.clone(), blob: self.change(|| self.disk.create(name))? }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -88,19 +91,19 @@ impl Folder for Mounted {
 
 impl Blob for File {
     fn length(&self) -> io::Result<u64> {
-        self.1.length()
+        self.blob.length()
     }
 
-    fn read_at(&self, offset: u64, most: u64) -> io::Result<Vec<u8>> {
-        self.1.read_at(offset, most)
+    fn read_at(&self, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
+        self.blob.read_at(offset, limit)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.change(|| self.1.write_at(offset, bytes))
+        self.folder.change(|| self.blob.write_at(offset, bytes))
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.0.change(|| self.1.sync())
+        self.folder.change(|| self.blob.sync())
     }
 }
 

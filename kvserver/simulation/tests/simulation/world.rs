@@ -57,7 +57,7 @@ pub(crate) fn simulate(
 
 /// Like [`simulate`], but the judge checks all rules except these.
 pub(crate) fn simulate_without(
-    without: &'static [&'static str],
+    exemptions: &'static [&'static str],
     name: &str,
     seed: u64,
     size: u8,
@@ -72,19 +72,16 @@ pub(crate) fn simulate_without(
         scripted: Vec::new(),
         durability: Durability::Real,
     };
-    let setting = Setting { header, link: Link::reliable(), options: Options::default(), without };
+    let setting =
+        Setting { header, link: Link::reliable(), options: Options::default(), without: exemptions };
     let run = scenario::judged(
         setting,
         |_| {},
         move |sim| async move {
             sim.enable_sockets();
             SIM.set(Some(sim.clone()));
-            main(World(Rc::new(State {
-                sim,
-                dice: Dice::new(seed, "machines"),
-                machines: RefCell::default(),
-            })))
-            .await
+            let state = State { sim, dice: Dice::new(seed, "machines"), machines: RefCell::default() };
+            main(World(Rc::new(state))).await
         },
     );
     SIM.set(None);
@@ -228,8 +225,9 @@ impl Machine {
 
     /// Makes the power fail at the n-th next change of the disk.
     pub(crate) fn fail_at_write(&self, count: u64) {
-        let (disk, what) = (self.disk.borrow(), format!("{} at its write {count} from now", self.node()));
-        if !disk.has_crashed() && self.sim.begin_fault("crash", &what) {
+        let disk = self.disk.borrow();
+        let target = format!("{} at its write {count} from now", self.node());
+        if !disk.has_crashed() && self.sim.begin_fault("crash", &target) {
             let mut state = disk.state();
             state.crash_at = state.changes + count;
         }
@@ -240,7 +238,8 @@ impl Machine {
         &self,
         command: impl AsyncFnOnce(&DataDir, &Settings) -> T,
     ) -> Option<T> {
-        let ((_, dir, is_exiting), settings) = (self.power_on(), self.settings.borrow().clone());
+        let (_, dir, is_exiting) = self.power_on();
+        let settings = self.settings.borrow().clone();
         let result = timeout(Duration::from_secs(5), command(&dir, &settings)).await.ok();
         let result = result.filter(|_| self.sim.is_up(self.node()));
         if result.is_some() {
@@ -258,7 +257,8 @@ impl Machine {
         if disk.has_crashed() || (has_crashed && !disk.state().changes.is_multiple_of(4)) {
             disk.restart();
         }
-        let (host, is_exiting) = (self.sim.start(self.node()), Arc::<AtomicBool>::default());
+        let host = self.sim.start(self.node());
+        let is_exiting = Arc::<AtomicBool>::default();
         let folder = Arc::new(Mounted { disk, node: self.node(), is_exiting: is_exiting.clone() });
         (host.clone(), DataDir::simulated(folder, host), is_exiting)
     }
@@ -283,14 +283,13 @@ impl Machine {
                 Err(error) => machine.exit(&is_exiting, Phase::Failed(error.to_string())),
                 Ok(true) => {
                     machine.exit(&is_exiting, Phase::Restarting);
-                    machine.sim.clone().spawn(
-                        Node::Run,
-                        Box::pin(async move {
-                            if *machine.phase.borrow() == Phase::Restarting {
-                                machine.boot(process);
-                            }
-                        }),
-                    );
+                    let sim = machine.sim.clone();
+                    let reboot = async move {
+                        if *machine.phase.borrow() == Phase::Restarting {
+                            machine.boot(process);
+                        }
+                    };
+                    sim.spawn(Node::Run, Box::pin(reboot));
                 }
             }
         }));
@@ -303,7 +302,8 @@ impl Machine {
         dir: &DataDir,
         recorder: Recorder,
     ) -> Result<bool, StartError> {
-        let (etcd, stop) = (self.settings.borrow().etcd.clone(), self.stop.borrow().clone());
+        let etcd = self.settings.borrow().etcd.clone();
+        let stop = self.stop.borrow().clone();
         let opened = process.open(dir).await?;
         let mut server = process.start(opened, Some(recorder)).await?;
         if let Some(address) = etcd {

@@ -1,5 +1,6 @@
 //! Requests, restarts, snapshots, and the clients and disks that a server refuses.
 
+use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
 use crate::disk::TestDisk;
 use kv_cluster::protocol::{Consistency, NodeError};
@@ -34,15 +35,15 @@ async fn any_server_accepts_any_request_and_a_restart_loses_nothing(servers: &Se
     let mut client = servers.client().await;
     client.put("greeting", "hello").await.expect("the write succeeds");
     for (number, (_, node)) in cluster.nodes().iter().enumerate() {
-        let done =
+        let result =
             node.operate(context(), put(&format!("by/{number}"), "x")).await.expect("the server answers");
-        let done = done.expect("the write succeeds");
-        assert_eq!(done.outcome, KvOutcome::Done {});
+        let result = result.expect("the write succeeds");
+        assert_eq!(result.outcome, KvOutcome::Done {});
         for consistency in [Consistency::Strong, Consistency::Leader, Consistency::Stale] {
-            let held = node.read(context(), format!("by/{number}"), consistency).await;
-            let held = held.expect("the server answers").expect("the read succeeds");
-            assert_eq!((held.value.as_str(), held.how.consistency), ("x", consistency));
-            assert!(held.how.age_ms.is_some());
+            let read = node.read(context(), format!("by/{number}"), consistency).await;
+            let read = read.expect("the server answers").expect("the read succeeds");
+            assert_eq!((read.value.as_str(), read.how.consistency), ("x", consistency));
+            assert!(read.how.age_ms.is_some());
         }
     }
     let metrics = async || {
@@ -75,19 +76,20 @@ async fn any_server_accepts_any_request_and_a_restart_loses_nothing(servers: &Se
 async fn a_lagging_server_receives_a_snapshot(servers: &Servers) {
     servers.start().await;
     servers.stop(3).await;
-    let small = |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (50_000, 10);
+    let small_snapshots =
+        |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (50_000, 10);
     for server in 1..=2 {
-        servers.stop(server).await;
-        servers.restart(server, small).await;
+        servers.reboot(server, small_snapshots).await;
     }
-    let (mut client, mut written) = (servers.client().await, 0);
+    let mut client = servers.client().await;
+    let mut written = 0;
     while servers.status(1).await.snapshot_index == 0 {
         for _ in 0..200 {
             client.put(&format!("key{written}"), &"x".repeat(100)).await.expect("the write succeeds");
             written += 1;
         }
     }
-    servers.restart(3, small).await;
+    servers.restart(3, small_snapshots).await;
     let node = servers.node(3);
     wait_until("s3 has every key", async || {
         let page = node.list(context(), "key".to_owned(), None, u32::MAX, Consistency::Stale).await;
@@ -106,16 +108,15 @@ async fn a_lagging_server_receives_entries_that_were_replayed_at_startup(servers
     for number in 0..KEYS {
         client.put(&format!("key{number}"), "x").await.expect("the write succeeds");
     }
-    let few = |settings: &mut Settings| settings.trailing_entries = 10;
+    let short_log = |settings: &mut Settings| settings.trailing_entries = 10;
     for server in 1..=2 {
         // A server learns the commit index with some delay, possibly not until its next start.
         while servers.status(server).await.snapshot_index == 0 {
             sleep(Duration::from_millis(100)).await;
-            servers.stop(server).await;
-            servers.restart(server, few).await;
+            servers.reboot(server, short_log).await;
         }
     }
-    servers.restart(3, few).await;
+    servers.restart(3, short_log).await;
     wait_until("s3 has every key", async || {
         let status = servers.status(3).await;
         status.keys == KEYS as u64 && status.snapshot_index > 0
@@ -128,17 +129,16 @@ async fn a_server_with_a_nearly_full_disk_refuses_only_writes(servers: &Servers)
     let mut client = servers.client().await;
     client.put("greeting", "hello").await.expect("the write succeeds");
     for server in 1..=3 {
-        servers.stop(server).await;
-        servers.restart(server, |settings| settings.reserve_bytes = Some(u64::MAX)).await;
+        servers.reboot(server, |settings| settings.reserve_bytes = Some(u64::MAX)).await;
     }
     let operate = |call: KvCall| {
         let cluster = servers.cluster();
         async move {
             loop {
-                let done = cluster.ask(async |node| node.operate(context(), call.clone()).await).await;
-                match done.expect("the server answers") {
+                let result = cluster.ask(async |node| node.operate(context(), call.clone()).await).await;
+                match result.expect("the server answers") {
                     Err(NodeError::NoLeader) => sleep(Duration::from_millis(10)).await,
-                    done => return done.map(|done| done.outcome),
+                    result => return result.map(|result| result.outcome),
                 }
             }
         }
@@ -162,8 +162,7 @@ async fn a_server_with_an_older_copy_of_its_disk_is_refused(servers: &Servers) {
 
 async fn a_data_directory_keeps_its_initial_members(servers: &Servers) {
     servers.start().await;
-    servers.stop(3).await;
-    servers.restart(3, |settings| drop(settings.members.insert(Server(4), "host4:1".to_owned()))).await;
+    servers.reboot(3, |settings| drop(settings.members.insert(Server(4), "host4:1".to_owned()))).await;
     let status = servers.status(3).await;
     assert_eq!(status.members.iter().map(|member| member.server.0).collect::<Vec<_>>(), [1, 2, 3]);
 }
@@ -194,8 +193,8 @@ async fn clients_without_a_certificate_are_refused(servers: &Servers) {
     servers.use_tls();
     servers.start_all(|_| {}).await;
     servers.put("greeting").await;
-    let without = Options { timeout: Duration::from_millis(500), ..Options::default() };
-    Cluster::new(servers.addresses(), without)
+    let options = Options { timeout: Duration::from_millis(500), ..Options::default() };
+    Cluster::new(servers.addresses(), options)
         .ask(async |node| node.status(context()).await)
         .await
         .expect_err("the client has no certificate");
@@ -205,12 +204,8 @@ async fn clients_of_another_cluster_are_refused_with_an_explanation(servers: &Se
     servers.start().await;
     let options = Options { cluster: Some("other".to_owned()), ..Options::default() };
     let cluster = Cluster::new(vec![servers.address(1)], options);
-    let refused = cluster
-        .ask(async |node| node.status(context()).await)
-        .await
-        .expect_err("the server refuses the connection");
-    let said = refused.to_string();
-    assert!(said.contains("cluster `test`, but the caller expected cluster `other`"), "{said}");
+    let result = cluster.ask(async |node| node.status(context()).await).await;
+    assert_fails_with(result, "cluster `test`, but the caller expected cluster `other`");
 }
 
 async fn a_server_without_a_majority_reports_that_there_is_no_leader(servers: &Servers) {

@@ -1,12 +1,14 @@
 //! Join tokens, and the replacement of the cluster's CA.
 
 use super::Servers;
+use super::servers::assert_fails_with;
 use kv_cluster::protocol::Consistency;
 use kv_cluster::tls::rotation::{RotationRequest, Step};
 use kv_cluster::{Cluster, NodeClient, Options};
 use kvclient::protocol::Server;
 use labrpc::context;
 use scenario::Scenario;
+use std::error::Error;
 use std::fs;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -17,9 +19,8 @@ pub(super) const CASES: &[Scenario] = &[
     case!(2, tokens_and_rotations_need_the_key_of_the_authority),
 ];
 
-async fn rotate(node: &NodeClient, request: RotationRequest) -> Result<Vec<Step>, String> {
-    let status = node.rotation(context(), request).await.map_err(|error| error.to_string())?;
-    Ok(status.map_err(|error| error.to_string())?.steps.into_values().collect())
+async fn rotate(node: &NodeClient, request: RotationRequest) -> Result<Vec<Step>, Box<dyn Error>> {
+    Ok(node.rotation(context(), request).await??.steps.into_values().collect())
 }
 
 async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
@@ -30,7 +31,9 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
         let token = servers.node(1).join_token(context(), seconds).await;
         token.expect("s1 is running").expect("s1 has the CA's key")
     };
-    let (token, short, mut forged) = (create(60).await, create(1).await, create(60).await);
+    let token = create(60).await;
+    let short_lived = create(1).await;
+    let mut forged = create(60).await;
     forged.secret.0[0] ^= 1;
     // After a lost response, the same attempt may ask another server.
     for server in [2, 3] {
@@ -41,12 +44,11 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
     sleep(Duration::from_secs(2)).await;
     for (token, id, expected) in [
         (&token, None, "has already been used by s4"),
-        (&short, None, "has expired"),
+        (&short_lived, None, "has expired"),
         (&forged, None, "is unknown to this cluster"),
         (&create(60).await, Some(Server(2)), "ID s2 has already been used"),
     ] {
-        let error = token.enroll(&servers.address(1), [2; 16], id).await.expect_err(expected);
-        assert!(error.to_string().contains(expected), "{error}");
+        assert_fails_with(token.enroll(&servers.address(1), [2; 16], id).await, expected);
     }
     servers.add(4, |settings| certificates.configure(settings)).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
@@ -59,26 +61,25 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
     // A server's files follow the rotation, and the administrator's do not.
     let connect = |server: u8| {
         let tls = Some(certificates.client(Some(&format!("s{server}"))));
-        Cluster::new(vec![servers.address(server)], Options { tls, ..Options::default() }).nodes()[0]
-            .1
-            .clone()
+        let cluster = Cluster::new(vec![servers.address(server)], Options { tls, ..Options::default() });
+        cluster.nodes()[0].1.clone()
     };
     let wait_for_steps = async |request, steps: [Step; 3]| {
-        while rotate(&connect(1), request).await != Ok(steps.to_vec()) {
+        while !rotate(&connect(1), request).await.is_ok_and(|reached| reached == steps) {
             // Each attempt costs a TLS handshake.
             sleep(Duration::from_millis(500)).await;
         }
     };
-    let refusal = async || rotate(&connect(1), RotationRequest::Finish).await.expect_err("it is too early");
-    assert!(refusal().await.contains("the CA is not being replaced"));
+    let finish = async || rotate(&connect(1), RotationRequest::Finish).await;
+    assert_fails_with(finish().await, "the CA is not being replaced");
 
     // The cluster's first metadata can only be written while all servers are up.
     servers.node(1).join_token(context(), 60).await.expect("s1 is running").expect("s1 has the CA's key");
     servers.stop(3).await;
     wait_for_steps(RotationRequest::Start, [Step::TrustsBoth, Step::TrustsBoth, Step::NotStarted]).await;
-    assert!(refusal().await.contains("the new CA has not reached s3"));
+    assert_fails_with(finish().await, "the new CA has not reached s3");
     let token = servers.node(1).join_token(context(), 60).await.expect("s1 is running");
-    assert!(token.is_err_and(|error| error.to_string().contains("the CA is being replaced")));
+    assert_fails_with(token, "the CA is being replaced");
     servers.restart(3, |settings| certificates.configure(settings)).await;
     wait_for_steps(RotationRequest::Status, [Step::TrustsBoth; 3]).await;
 
@@ -99,7 +100,9 @@ async fn tokens_and_rotations_need_the_key_of_the_authority(servers: &Servers) {
     servers.restart(2, |_| {}).await;
     servers.put("k").await;
     let token = servers.node(2).join_token(context(), 60).await.expect("s2 is running");
-    assert!(token.is_err_and(|error| error.to_string().contains("s2 does not have the key")));
-    let error = rotate(&servers.node(1), RotationRequest::Start).await.expect_err("s2 has no key");
-    assert!(error.contains("cannot replace the CA on s2: it does not have the CA's key"), "{error}");
+    assert_fails_with(token, "s2 does not have the key");
+    assert_fails_with(
+        rotate(&servers.node(1), RotationRequest::Start).await,
+        "cannot replace the CA on s2: it does not have the CA's key",
+    );
 }

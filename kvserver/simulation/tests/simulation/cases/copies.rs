@@ -1,9 +1,10 @@
 //! Copied, cloned or restored data directories must never displace the running original or lose an acknowledged write.
 
 use super::Servers;
+use super::servers::assert_fails_with;
 use crate::disk::TestDisk;
 use kv_cluster::protocol::{Consistency, NodeError};
-use kv_node::{DataDir, Settings};
+use kv_node::{DataDir, Settings, StartError};
 use kvclient::protocol::Server;
 use labrpc::context;
 use raft_wal::Folder;
@@ -32,43 +33,40 @@ fn install(servers: &Servers, machine: u8, copy: TestDisk) -> Settings {
     settings
 }
 
+async fn adopt(servers: &Servers, machine: u8, settings: &Settings) -> Result<(), StartError> {
+    servers.offline(machine, settings, async |dir, settings| dir.adopt(settings)).await
+}
+
 async fn a_copied_directory_runs_only_after_recover_or_adopt(servers: &Servers) {
-    let adopt = async |machine, settings| {
-        servers.offline(machine, settings, async |dir, settings| dir.adopt(settings)).await
-    };
     servers.stop_judging();
     servers.start().await;
     servers.put("k").await;
-    let running = install(servers, COPY, servers.disk(2).copy(1));
-    let error = servers.try_start(COPY, running.clone()).await.expect_err("the server refuses the directory");
-    assert!(error.contains("is a copy"), "{error}");
+    let live_copy = install(servers, COPY, servers.disk(2).copy(1));
+    assert_fails_with(servers.try_start(COPY, live_copy.clone()).await, "is a copy");
     // The copy may lack writes that were acknowledged later.
-    let error =
-        adopt(COPY, &running).await.expect_err("the directory was copied while the server was running");
-    assert!(error.contains("--cluster-replace s2"), "{error}");
-    servers.offline(COPY, &running, DataDir::recover).await.expect("no server is running there");
-    servers.try_start(COPY, running.clone()).await.expect("the copy is now a separate cluster");
+    assert_fails_with(adopt(servers, COPY, &live_copy).await, "--cluster-replace s2");
+    servers.offline(COPY, &live_copy, DataDir::recover).await.expect("no server is running there");
+    servers.try_start(COPY, live_copy.clone()).await.expect("the copy is now a separate cluster");
     servers.stop(COPY).await;
     servers.stop(2).await;
     let original = servers.settings(2);
-    let error = adopt(2, &original).await.expect_err("the directory is the original");
-    assert!(error.contains("is not a copy"), "{error}");
+    assert_fails_with(adopt(servers, 2, &original).await, "is not a copy");
 
-    let stopped = install(servers, SECOND_COPY, servers.disk(2).copy(2));
+    let stopped_copy = install(servers, SECOND_COPY, servers.disk(2).copy(2));
     let text = servers.read_file(SECOND_COPY, "origin");
     // As if an earlier version, which does not update this file, had run since then.
     servers.write_file(SECOND_COPY, "origin", &text.replace("stopped 1", "stopped 0"));
-    let error = adopt(SECOND_COPY, &stopped).await.expect_err("the copy may be incomplete");
-    assert!(error.contains("was copied while s2 was running"), "{error}");
+    assert_fails_with(adopt(servers, SECOND_COPY, &stopped_copy).await, "was copied while s2 was running");
     servers.write_file(SECOND_COPY, "origin", &text);
-    let error =
-        servers.try_start(SECOND_COPY, stopped.clone()).await.expect_err("the server refuses the directory");
-    assert!(error.contains("kvserver adopt"), "{error}");
-    adopt(SECOND_COPY, &stopped).await.expect("the copy is complete");
-    servers.try_start(SECOND_COPY, stopped.clone()).await.expect("the copy may replace the original");
+    assert_fails_with(servers.try_start(SECOND_COPY, stopped_copy.clone()).await, "kvserver adopt");
+    adopt(servers, SECOND_COPY, &stopped_copy).await.expect("the copy is complete");
+    servers.try_start(SECOND_COPY, stopped_copy.clone()).await.expect("the copy may replace the original");
     assert_eq!(servers.read(SECOND_COPY, "k", Consistency::Strong).await.as_deref(), Ok("x"));
     servers.stop(SECOND_COPY).await;
-    servers.try_start(SECOND_COPY, stopped.clone()).await.expect("the directory no longer counts as a copy");
+    servers
+        .try_start(SECOND_COPY, stopped_copy.clone())
+        .await
+        .expect("the directory no longer counts as a copy");
 }
 
 async fn a_clone_is_refused_while_the_original_is_running(servers: &Servers) {
@@ -93,20 +91,20 @@ async fn servers_without_fsync_do_not_report_durable_entries(servers: &Servers) 
         servers.put("k").await;
         servers.stop_all().await;
         let text = servers.read_file(3, "disks");
-        let promised = text.lines().any(|line| !line.ends_with(" 0"));
-        assert_eq!(promised, fsync, "{text}");
+        let has_reported = text.lines().any(|line| !line.ends_with(" 0"));
+        assert_eq!(has_reported, fsync, "{text}");
     }
 }
 
 async fn peers_detect_a_disk_rollback(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
-    let older = servers.disk(2).image(0);
+    let old_image = servers.disk(2).image(0);
     for _ in 0..10 {
         servers.put("l").await;
     }
     servers.stop(2).await;
-    servers.replace_disk(2, older);
+    servers.replace_disk(2, old_image);
     servers.restart(2, |_| {}).await;
     servers
         .wait_for_problem(
@@ -131,12 +129,12 @@ async fn a_stalled_peer_does_not_hide_a_rollback_from_the_others(servers: &Serve
     servers.put("k").await;
     // Each report since the pause is still waiting for s3.
     sleep(Duration::from_millis(300)).await;
-    let older = servers.disk(2).image(0);
+    let old_image = servers.disk(2).image(0);
     servers.put("l").await;
     sleep(Duration::from_millis(500)).await;
     servers.machine(2).kill();
     sleep(Duration::from_millis(1)).await;
-    servers.replace_disk(2, older);
+    servers.replace_disk(2, old_image);
     servers.restart(2, |_| {}).await;
     servers.wait_for_problem(2, "its log ends at entry").await;
 }
@@ -151,8 +149,5 @@ async fn a_copy_is_adopted_after_its_first_segment_was_deleted(servers: &Servers
     }
     servers.stop(2).await;
     let settings = install(servers, COPY, servers.disk(2).copy(1));
-    servers
-        .offline(COPY, &settings, async |dir, settings| dir.adopt(settings))
-        .await
-        .expect("the copy is complete");
+    adopt(servers, COPY, &settings).await.expect("the copy is complete");
 }

@@ -1,5 +1,6 @@
 //! Lost disks: no acknowledged write is silently lost, and the last surviving server's data can be recovered.
 
+use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, Options};
@@ -27,10 +28,7 @@ async fn a_majority_without_data_does_not_create_a_new_cluster(servers: &Servers
     servers.start().await;
     servers.put("k").await;
     // A follower learns from the next heartbeat that the write is committed.
-    wait_until("s1 has the write", async || {
-        servers.read(1, "k", Consistency::Stale).await.as_deref() == Ok("x")
-    })
-    .await;
+    servers.wait_for_key(1, "k").await;
     servers.stop_all().await;
     servers.wipe(&[2, 3]);
     // No other server is running that could warn them.
@@ -67,10 +65,7 @@ async fn new_servers_join_an_existing_cluster_instead_of_creating_one(servers: &
         // Follow the advice in the message, keeping the existing data directory.
         servers.restart(server, |settings| settings.join = join.clone()).await;
     }
-    wait_until("the new server votes", async || {
-        servers.status(1).await.members.iter().filter(|member| member.votes).count() >= 3
-    })
-    .await;
+    servers.wait_for_voters(1, 3).await;
     assert_eq!(servers.read(3, "k", Consistency::Strong).await.as_deref(), Ok("x"));
 }
 
@@ -79,24 +74,21 @@ async fn a_cluster_can_be_created_without_an_excluded_server(servers: &Servers) 
         servers.restart(server, |_| {}).await;
     }
     servers.wait_for_problem(3, "Missing: s1").await;
-    let begin = async |without: Vec<Server>| {
+    let bootstrap = async |excluded: Vec<Server>| {
         let node = servers.node(3);
-        node.bootstrap(context(), without).await.expect("the server is running")
+        node.bootstrap(context(), excluded).await.expect("the server is running")
     };
     assert!(
-        matches!(begin(Vec::new()).await, Err(NodeError::Invalid(error)) if error.contains("Missing: s1"))
+        matches!(bootstrap(Vec::new()).await, Err(NodeError::Invalid(error)) if error.contains("Missing: s1"))
     );
     assert!(
-        matches!(begin(vec![Server(1), Server(2)]).await, Err(NodeError::Invalid(error)) if error.contains("requires at least 2"))
+        matches!(bootstrap(vec![Server(1), Server(2)]).await, Err(NodeError::Invalid(error)) if error.contains("requires at least 2"))
     );
-    assert_eq!(begin(vec![Server(1)]).await, Ok(()));
+    assert_eq!(bootstrap(vec![Server(1)]).await, Ok(()));
     servers.put("k").await;
     // It starts late, so no other server has a record of it.
     servers.restart(1, |_| {}).await;
-    wait_until("s1 has the write", async || {
-        servers.read(1, "k", Consistency::Stale).await.as_deref() == Ok("x")
-    })
-    .await;
+    servers.wait_for_key(1, "k").await;
 }
 
 async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers: &Servers) {
@@ -106,10 +98,7 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
         servers.put(key).await;
     }
 
-    wait_until("s1 has the write", async || {
-        servers.read(1, "c", Consistency::Stale).await.as_deref() == Ok("x")
-    })
-    .await;
+    servers.wait_for_key(1, "c").await;
     servers.stop_all().await;
 
     let recovered =
@@ -130,30 +119,27 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
     assert_eq!(servers.read(1, "new", Consistency::Strong).await.as_deref(), Ok("x"));
     assert_eq!(servers.read(2, "new", Consistency::Strong).await.as_deref(), Ok(""));
     let node = servers.node(1);
-    let taken = node.join(context(), Server(2), Some(servers.address(2)), None).await;
-    let refused = format!("{:?}", taken.expect("the server is running"));
-    assert!(refused.contains("is now a separate cluster"), "{refused}");
+    let response = node.join(context(), Server(2), Some(servers.address(2)), None).await;
+    let message = format!("{:?}", response.expect("the server is running"));
+    assert!(message.contains("is now a separate cluster"), "{message}");
     // With an empty data directory, it counts as a new server.
     servers.stop(2).await;
     servers.wipe(&[2]);
     let join = vec![servers.address(1)];
     servers.restart(2, |settings| settings.join = join).await;
-    wait_until("the new server votes", async || {
-        servers.status(1).await.members.iter().filter(|member| member.votes).count() >= 2
-    })
-    .await;
+    servers.wait_for_voters(1, 2).await;
     assert_eq!(servers.read(2, "a", Consistency::Strong).await.as_deref(), Ok("x"));
-    servers.stop(1).await;
-    servers.restart(1, |_| {}).await;
+    servers.reboot(1, |_| {}).await;
 }
 
 async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
     let revision = async || {
-        let all = Read::of(Keys::all());
-        let told = servers.node(1).find(context(), all, Consistency::Strong).await;
-        told.expect("the server is running")
+        let read = Read::of(Keys::all());
+        let response = servers.node(1).find(context(), read, Consistency::Strong).await;
+        response
+            .expect("the server is running")
             .expect("a leader confirms the read")
             .expect("the read is valid")
             .revision
@@ -163,8 +149,7 @@ async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Ser
     let mut settings = servers.settings(1);
     make_sole_member(&mut settings);
     servers.write_file(1, "recovering", "");
-    let error = servers.try_start(1, settings.clone()).await.expect_err("the recovery was interrupted");
-    assert!(error.contains("run it again"), "{error}");
+    assert_fails_with(servers.try_start(1, settings.clone()).await, "run it again");
     servers.offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     assert!(servers.disk(1).open("recovering").is_err());
     servers.restart(1, make_sole_member).await;
@@ -193,13 +178,14 @@ async fn a_recovered_cluster_does_not_start_without_its_snapshot(servers: &Serve
         disk.names().expect("the disk works").into_iter().filter(|name| name.ends_with(".snapshot"));
     let newest = snapshots.max().expect("there is a snapshot");
     disk.flip(&newest, disk.bytes(&newest).len() / 2, 1);
-    let error = servers.try_start(1, settings).await.expect_err("the snapshot is damaged");
-    assert!(error.contains("the log is missing entries 1 to"), "{error}");
+    assert_fails_with(servers.try_start(1, settings).await, "the log is missing entries 1 to");
     // Earlier versions left behind log entries that appear to make up for the missing snapshot.
     let mut settings = servers.settings(2);
     make_sole_member(&mut settings);
     servers.write_file(2, "members", "s2\nstore\n");
     servers.write_file(2, "recovered", "test, restored from s2\n");
-    let error = servers.try_start(2, settings).await.expect_err("the snapshot is missing");
-    assert!(error.contains("the snapshot containing the restored data is corrupt or missing"), "{error}");
+    assert_fails_with(
+        servers.try_start(2, settings).await,
+        "the snapshot containing the restored data is corrupt or missing",
+    );
 }

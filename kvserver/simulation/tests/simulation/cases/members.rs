@@ -50,56 +50,51 @@ async fn snapshots_contain_the_members(servers: &Servers) {
     // The judge cannot tell what is on the disk of a server that starts from a snapshot without a file.
     servers.stop_judging();
     servers.start().await;
-    let small = |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (20_000, 10);
+    let small_snapshots =
+        |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (20_000, 10);
     for server in 1..=3 {
-        servers.stop(server).await;
-        servers.restart(server, small).await;
+        servers.reboot(server, small_snapshots).await;
     }
-    servers.add(4, small).await;
+    servers.add(4, small_snapshots).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
-    let joined = servers.wait_for_status(|_| true).await.last_index;
+    let index_after_join = servers.wait_for_status(|_| true).await.last_index;
     let mut client = servers.client().await;
     for number in 0.. {
         client.put(&format!("key{number}"), &"x".repeat(100)).await.expect("the write succeeds");
         let statuses = join_all((1..=4).map(|server| Servers::status(servers, server))).await;
-        if statuses.iter().all(|status| status.snapshot_index > joined) {
+        if statuses.iter().all(|status| status.snapshot_index > index_after_join) {
             break;
         }
     }
     servers.stop_all().await;
     for server in 1..=4 {
-        servers.restart(server, small).await;
+        servers.restart(server, small_snapshots).await;
     }
     servers.wait_for_members(&[1, 2, 3, 4]).await;
     // The new server receives a snapshot, which includes the member list, from another server.
-    servers.add(5, small).await;
+    servers.add(5, small_snapshots).await;
     servers.wait_for_members(&[1, 2, 3, 4, 5]).await;
 }
 
 async fn a_removed_leader_steps_down_and_reports_its_removal(servers: &Servers) {
     servers.start().await;
     let leader = servers.wait_for_status(|_| true).await.server;
-    let leave = async || {
-        let asked = servers.cluster().request(async |node| node.leave(context(), leader).await).await;
-        asked.expect("a server answers")
-    };
-    let left = loop {
-        match leave().await {
+    let result = loop {
+        match servers.request(async |node| node.leave(context(), leader).await).await {
             Err(NodeError::UnderWay | NodeError::NoLeader) => {}
-            left => break left,
+            result => break result,
         }
     };
-    assert_eq!(left, Ok(()));
+    assert_eq!(result, Ok(()));
     let others: Vec<u8> = (1..=3).filter(|server| *server != leader.0).collect();
     servers.wait_for_members(&others).await;
     servers.put("after").await;
     wait_until("the server reports its removal", async || servers.status(leader.0).await.removed).await;
-    let last = {
-        let cluster = Cluster::new(vec![servers.address(others[0])], Options::default());
-        cluster.ask(async |node| node.leave(context(), Server(9)).await).await.expect("the server answers")
-    };
+    let cluster = Cluster::new(vec![servers.address(others[0])], Options::default());
+    let response = cluster.ask(async |node| node.leave(context(), Server(9)).await).await;
+    let result = response.expect("the server answers");
     assert!(
-        matches!(last, Err(NodeError::Invalid(error)) if error.contains("s9 is not a member of this cluster"))
+        matches!(result, Err(NodeError::Invalid(error)) if error.contains("s9 is not a member of this cluster"))
     );
 }
 
@@ -123,58 +118,49 @@ async fn a_server_is_removed_only_if_a_majority_keeps_working(servers: &Servers)
         .await
         .server;
     let others: Vec<u8> = (1..=3).filter(|server| *server != leader.0).collect();
-    let ask = async || {
-        let node = servers.node(leader.0);
-        {
-            let may_stop = node.may_stop(context(), Server(others[0])).await.expect("the server is running");
-            (may_stop, node.leave(context(), Server(others[0])).await.expect("the server is running"))
-        }
-    };
     // The leader heard from this server only a moment ago.
     servers.stop(others[1]).await;
-    let refused = format!("{:?}", ask().await);
-    let silent = format!("s{} is not responding", others[1]);
-    assert_eq!(refused.matches(&silent).count(), 2, "{refused}");
+    let node = servers.node(leader.0);
+    let may_stop = node.may_stop(context(), Server(others[0])).await.expect("the server is running");
+    let leave = node.leave(context(), Server(others[0])).await.expect("the server is running");
+    let responses = format!("{may_stop:?}, {leave:?}");
+    let expected = format!("s{} is not responding", others[1]);
+    assert_eq!(responses.matches(&expected).count(), 2, "{responses}");
     servers.put("after").await;
 }
 
 async fn only_one_server_at_a_time_is_permitted_to_stop(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
-    let ask = async |server: u8| {
-        let asked =
-            servers.cluster().request(async |node| node.may_stop(context(), Server(server)).await).await;
-        asked.expect("a server answers").expect("there is a leader").is_none()
+    let may_stop = async |server: u8| {
+        let obstacle = servers.request(async |node| node.may_stop(context(), Server(server)).await).await;
+        obstacle.expect("there is a leader").is_none()
     };
-    let heard = futures::join!(ask(2), ask(3));
-    assert_ne!(heard, (true, true));
-    let (stops, other) = if heard.1 { (3, 2) } else { (2, 3) };
-    assert!(heard.0 || heard.1 || ask(stops).await);
+    let permitted = futures::join!(may_stop(2), may_stop(3));
+    assert_ne!(permitted, (true, true));
+    let (stopping, other) = if permitted.1 { (3, 2) } else { (2, 3) };
+    assert!(permitted.0 || permitted.1 || may_stop(stopping).await);
     // The next leader also knows about the stop permit, which expires when the server restarts.
     let next = if servers.wait_for_status(|_| true).await.server == Server(1) { other } else { 1 };
     let hand_over = async |node: &kv_cluster::NodeClient| node.transfer(context(), Some(Server(next))).await;
     // An election may be in progress, in which case the client has to retry.
-    while let Err(error) = servers.cluster().request(hand_over).await.expect("a server answers") {
+    while let Err(error) = servers.request(hand_over).await {
         assert!(error == NodeError::NoLeader || error.to_string().contains("retry in a moment"), "{error}");
         sleep(Duration::from_millis(20)).await;
     }
-    assert!(!ask(other).await);
-    servers.stop(stops).await;
-    servers.restart(stops, |_| {}).await;
+    assert!(!may_stop(other).await);
+    servers.reboot(stopping, |_| {}).await;
     servers.put("again").await;
-    wait_until("the server may stop", async || ask(other).await).await;
+    wait_until("the server may stop", async || may_stop(other).await).await;
 }
 
 async fn a_wrong_address_of_a_new_server_is_discarded(servers: &Servers) {
     servers.start().await;
-    let wrong = "host4:8001".to_owned();
-    let refused = {
-        let ask = async |node: &kv_cluster::NodeClient| {
-            node.join(context(), Server(4), Some(wrong.clone()), None).await
-        };
-        servers.cluster().request(ask).await.expect("a server answers")
-    };
-    assert!(matches!(refused, Err(NodeError::Invalid(error)) if error.contains(&wrong)));
+    let wrong_address = "host4:8001".to_owned();
+    let result = servers
+        .request(async |node| node.join(context(), Server(4), Some(wrong_address.clone()), None).await)
+        .await;
+    assert!(matches!(result, Err(NodeError::Invalid(error)) if error.contains(&wrong_address)));
     servers.add(4, |_| {}).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
     for server in 1..=3 {
@@ -186,20 +172,13 @@ async fn a_wrong_address_of_a_new_server_is_discarded(servers: &Servers) {
 async fn a_leader_with_a_full_disk_transfers_leadership(servers: &Servers) {
     servers.start().await;
     let leader = servers.wait_for_status(|_| true).await.server;
-    servers.stop(leader.0).await;
-    servers.restart(leader.0, |settings| settings.reserve_bytes = Some(u64::MAX)).await;
+    servers.reboot(leader.0, |settings| settings.reserve_bytes = Some(u64::MAX)).await;
     servers.put("k").await;
-    let transfer = async |to: Server| {
-        let asked = servers.cluster().request(async |node| node.transfer(context(), Some(to)).await).await;
-        asked.expect("a server answers")
-    };
-    assert!(
-        matches!(transfer(leader).await, Err(NodeError::Invalid(error)) if error.contains("nearly full"))
-    );
+    let result = servers.request(async |node| node.transfer(context(), Some(leader)).await).await;
+    assert!(matches!(result, Err(NodeError::Invalid(error)) if error.contains("nearly full")));
     // If this server has to become the leader because no other server has all the entries, it leads only briefly.
     for other in (1..=3).filter(|server| *server != leader.0) {
-        servers.stop(other).await;
-        servers.restart(other, |_| {}).await;
+        servers.reboot(other, |_| {}).await;
         servers.put("again").await;
     }
 }
@@ -211,37 +190,23 @@ async fn several_servers_can_join_at_the_same_time(servers: &Servers) {
     }
     servers.wait_for_members(&[1, 2, 3, 4, 5, 6]).await;
     // The outcome of an earlier change is stale once the next leader has made another change.
-    let ask = async |what: &str, server: u8| {
+    let changes =
+        [("lead", 1), ("leave", 6), ("join", 6), ("lead", 2), ("leave", 6), ("lead", 1), ("join", 6)];
+    for (action, id) in changes {
         let cluster = servers.cluster();
-        let asked = {
-            loop {
-                let asked = match what {
-                    "join" => {
-                        cluster
-                            .request(async |node| node.join(context(), Server(server), None, None).await)
-                            .await
-                    }
-                    "leave" => {
-                        cluster.request(async |node| node.leave(context(), Server(server)).await).await
-                    }
-                    _ => {
-                        let to = Some(Server(server));
-                        let asked = cluster.request(async |node| node.transfer(context(), to).await).await;
-                        asked.map(|led| led.map(drop))
-                    }
-                };
-                match asked.expect("a server answers") {
-                    Err(NodeError::UnderWay | NodeError::NoLeader) => {}
-                    done => break done,
-                }
+        let server = Server(id);
+        let request = async |node: &kv_cluster::NodeClient| match action {
+            "join" => node.join(context(), server, None, None).await,
+            "leave" => node.leave(context(), server).await,
+            _ => node.transfer(context(), Some(server)).await.map(|leader| leader.map(drop)),
+        };
+        let result = loop {
+            match cluster.request(request).await.expect("a server answers") {
+                Err(NodeError::UnderWay | NodeError::NoLeader) => {}
+                result => break result,
             }
         };
-        assert_eq!(asked, Ok(()), "{what} s{server}");
-    };
-    for (what, server) in
-        [("lead", 1), ("leave", 6), ("join", 6), ("lead", 2), ("leave", 6), ("lead", 1), ("join", 6)]
-    {
-        ask(what, server).await;
+        assert_eq!(result, Ok(()), "{action} {server}");
     }
     servers.wait_for_members(&[1, 2, 3, 4, 5, 6]).await;
 }

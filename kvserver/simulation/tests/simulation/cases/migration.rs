@@ -35,8 +35,7 @@ async fn start_legacy_cluster(servers: &Servers, change: impl Fn(&mut Settings))
     client.delete("key/7").await.expect("the deletion succeeds");
     client.append("greeting", "hello").await.expect("the write succeeds");
     for server in 1..=3 {
-        servers.stop(server).await;
-        servers.restart(server, &change).await;
+        servers.reboot(server, &change).await;
     }
 }
 
@@ -64,16 +63,16 @@ async fn wait_until_migrated(servers: &Servers) {
     while !matches!(node.execute(context(), Command::Do(Operation::Put(put.clone()))).await, Ok(Ok(Ok(_)))) {
         sleep(Duration::from_millis(20)).await;
     }
-    let mut all = Vec::new();
+    let mut backups = Vec::new();
     for server in 1..=3 {
-        all.push(loop {
+        backups.push(loop {
             match back_up(&servers.node(server)).await {
                 Ok(backup) => break backup,
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
         });
     }
-    assert!(all.iter().all(|one| *one == all[0]), "the stores differ");
+    assert!(backups.iter().all(|backup| *backup == backups[0]), "the stores differ");
 }
 
 async fn read(node: &NodeClient, read: Read) -> Answer {
@@ -95,10 +94,11 @@ async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
     servers.restart(3, |settings| settings.service = Some(Service::Lab)).await;
     let error = refusal(&servers.node(1)).await;
     assert!(error.contains("s3: it is configured with `--service lab`"), "{error}");
-    servers.stop(3).await;
-    servers.restart(3, |_| {}).await;
+    servers.reboot(3, |_| {}).await;
 
-    let (is_done, mut client, mut written) = (Cell::new(false), servers.client().await, String::new());
+    let is_done = Cell::new(false);
+    let mut client = servers.client().await;
+    let mut written = String::new();
     let write = async {
         while !is_done.get() {
             client.append("log", &format!("{},", written.len())).await.expect("every write succeeds");
@@ -117,15 +117,14 @@ async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
     wait_until_migrated(servers).await;
     let keys = Read { only_count: true, ..Read::of(Keys::with_prefix(b"key/")) };
     for server in 1..=3 {
-        let Done::Read(found) = read(&servers.node(server), keys.clone()).await.done else {
+        let Done::Read(result) = read(&servers.node(server), keys.clone()).await.done else {
             panic!("a read returns `Done::Read`")
         };
-        assert_eq!(found.count, 29);
+        assert_eq!(result.count, 29);
     }
     // Each server keeps its service.
     for server in 1..=3 {
-        servers.stop(server).await;
-        servers.restart(server, |_| {}).await;
+        servers.reboot(server, |_| {}).await;
     }
     wait_until_migrated(servers).await;
 }
@@ -133,13 +132,15 @@ async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
 /// Appends the migration entry to a stopped server's log, as if the server had been about to replicate it.
 async fn append_migration_entry(servers: &Servers, settings: &Settings) {
     let identity = Identity { cluster: settings.cluster.clone(), server: settings.me };
-    let (sim, disk) = (&servers.world.sim, Arc::new(servers.disk(settings.me.0)));
+    let sim = &servers.world.sim;
+    let disk = Arc::new(servers.disk(settings.me.0));
     let options = raft_wal::Options { segment_bytes: settings.segment_bytes, ..Default::default() };
     // The log's tasks need a node.
     let mut wal = Wal::open_simulated(disk, &identity, &options, &sim.start(Node::Client(1)))
         .expect("the data directory is valid");
     let saved = wal.load();
-    let (from, term) = (saved.log.last_index() + 1, saved.hard.term + 1);
+    let from = saved.log.last_index() + 1;
+    let term = saved.hard.term + 1;
     let entry = Entry { term, command: Some(kv_node::replication::migration_entry(2)) };
     wal.write(Write::Hard(Hard { term, vote: Some(settings.me) }));
     wal.write(Write::Log(Change { from, entries: vec![entry] }));
@@ -149,8 +150,8 @@ async fn append_migration_entry(servers: &Servers, settings: &Settings) {
 
 async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Servers) {
     for (trailing, takes_snapshot) in [(10_240, false), (5, false), (5, true)] {
-        let few = |settings: &mut Settings| settings.trailing_entries = trailing;
-        start_legacy_cluster(servers, few).await;
+        let short_log = |settings: &mut Settings| settings.trailing_entries = trailing;
+        start_legacy_cluster(servers, short_log).await;
         servers.stop(3).await;
         let mut client = servers.client().await;
         for number in 0..20 {
@@ -159,18 +160,18 @@ async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Se
         servers.stop(2).await;
         servers.stop(1).await;
         append_migration_entry(servers, &servers.settings(1)).await;
-        servers.restart(1, few).await;
-        servers.restart(2, few).await;
+        servers.restart(1, short_log).await;
+        servers.restart(2, short_log).await;
         finalize(&servers.node(1)).await;
         if takes_snapshot {
             let mut client = servers.client().await;
             client.put("later", "x").await.expect("two servers are a majority");
             for server in 1..=2 {
-                let taken = servers.node(server).snapshot(context()).await;
-                taken.expect("the server is running").expect("the snapshot is taken");
+                let response = servers.node(server).snapshot(context()).await;
+                response.expect("the server is running").expect("the snapshot is taken");
             }
         }
-        servers.restart(3, few).await;
+        servers.restart(3, short_log).await;
         wait_until_migrated(servers).await;
         servers.stop_all().await;
         servers.wipe(&[1, 2, 3]);

@@ -9,11 +9,13 @@ use labrpc::context;
 use labrpc::schema::Node;
 use serde_json::Value;
 use std::time::Duration;
+use tarpc::client::RpcError;
 use tokio::time::{Instant, sleep};
 
 /// Returns the output of `kv backup` without its header and trailer.
 pub(crate) async fn back_up(node: &NodeClient) -> Result<Vec<u8>, NodeError> {
-    let (mut bytes, mut next) = (Vec::new(), None);
+    let mut bytes = Vec::new();
+    let mut next = None;
     while let Some(part) = node.backup(context(), next).await.map_err(|_| NodeError::Unknown)?? {
         next = Some((part.number, next.map_or(1, |(_, count)| count + 1)));
         bytes.extend(part.bytes);
@@ -41,6 +43,14 @@ impl Servers {
         cluster.client_on(host, lease, &members, Patience::default())
     }
 
+    /// Sends a request to whichever server answers first.
+    pub(crate) async fn request<T>(
+        &self,
+        request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, NodeError> {
+        self.cluster().request(request).await.expect("a server answers")
+    }
+
     /// Returns a new connection to one server.
     pub(crate) fn node(&self, server: u8) -> NodeClient {
         let options = Options { timeout: Duration::from_secs(60), ..self.options() };
@@ -51,8 +61,13 @@ impl Servers {
         self.client().await.put(key, "x").await.expect("the write succeeds");
     }
 
-    pub(crate) async fn read(&self, server: u8, key: &str, how: Consistency) -> Result<String, NodeError> {
-        let read = self.node(server).read(context(), key.to_owned(), how).await;
+    pub(crate) async fn read(
+        &self,
+        server: u8,
+        key: &str,
+        consistency: Consistency,
+    ) -> Result<String, NodeError> {
+        let read = self.node(server).read(context(), key.to_owned(), consistency).await;
         read.expect("the server is running").map(|read| read.value)
     }
 
@@ -66,16 +81,17 @@ impl Servers {
         }
     }
 
-    /// Waits until a server reports a problem that contains `words`.
-    pub(crate) async fn wait_for_problem(&self, server: u8, words: &str) {
-        let (node, start) = (self.node(server), Instant::now());
+    /// Waits until a server reports a problem that contains `expected`.
+    pub(crate) async fn wait_for_problem(&self, server: u8, expected: &str) {
+        let node = self.node(server);
+        let start = Instant::now();
         loop {
             let checks = node.checks(context()).await.expect("the server is running");
             let problems: Vec<_> = checks.into_iter().filter_map(|check| check.problem).collect();
-            if problems.iter().any(|problem| problem.contains(words)) {
+            if problems.iter().any(|problem| problem.contains(expected)) {
                 return;
             }
-            assert!(start.elapsed() < Duration::from_secs(60), "{words:?} is missing from {problems:?}");
+            assert!(start.elapsed() < Duration::from_secs(60), "{expected:?} is missing from {problems:?}");
             sleep(Duration::from_millis(10)).await;
         }
     }
@@ -101,6 +117,18 @@ impl Servers {
         self.wait_for_status(are_members).await;
     }
 
+    /// Waits until a server has applied the [`put`](Self::put) of this key.
+    pub(crate) async fn wait_for_key(&self, server: u8, key: &str) {
+        let has_key = async || self.read(server, key, Consistency::Stale).await.as_deref() == Ok("x");
+        wait_until(&format!("s{server} has the write"), has_key).await;
+    }
+
+    /// Waits until a server knows of at least this many voters.
+    pub(crate) async fn wait_for_voters(&self, server: u8, count: usize) {
+        let voters = async || self.status(server).await.members.iter().filter(|member| member.votes).count();
+        wait_until("the new server votes", async || voters().await >= count).await;
+    }
+
     pub(crate) async fn wait_for_loss_of_leader(&self, server: u8) {
         wait_until("the loss of the leader", async || self.status(server).await.leader.is_none()).await;
     }
@@ -123,7 +151,8 @@ impl Servers {
         token: Option<&str>,
         request: &Value,
     ) -> Result<Value, CallError> {
-        let (path, login) = (format!("/v3/{path}"), token.map(|token| ("authorization", token)));
+        let path = format!("/v3/{path}");
+        let login = token.map(|token| ("authorization", token));
         let (_, body) = self.etcd(server).await.http(&path, login.as_slice(), &request.to_string()).await;
         let response: Value = serde_json::from_str(&body).unwrap_or_else(|error| panic!("{error}: {body}"));
         match response["message"].as_str() {

@@ -1,6 +1,7 @@
 //! Backups that are restored on the servers of a new cluster.
 
 use super::requests::back_up;
+use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::Consistency;
@@ -27,17 +28,16 @@ async fn wait_until_all_are_voters(servers: &Servers) {
     }
 }
 
-/// Stops all servers and starts new ones. The backup is restored on the ones listed in `chosen`.
-async fn restore_on(servers: &Servers, chosen: &[u8]) {
+/// Stops all servers and starts new ones. The backup is restored on the ones listed in `targets`.
+async fn restore_on(servers: &Servers, targets: &[u8]) {
     servers.start().await;
     servers.put("old").await;
     let backup = back_up(&servers.node(1)).await.expect("the cluster runs the store");
     servers.stop_all().await;
     servers.wipe(&[1, 2, 3]);
-    for server in chosen {
+    for server in targets {
         assert_eq!(servers.restore(*server, &backup).await.expect("the data directory is empty"), 1);
-        let error = servers.restore(*server, &backup).await.expect_err("the directory has data");
-        assert!(error.contains("already contains cluster data"), "{error}");
+        assert_fails_with(servers.restore(*server, &backup).await, "already contains cluster data");
     }
     servers.start_all(|_| {}).await;
     // The client sends its request before the cluster exists.
@@ -65,8 +65,7 @@ async fn an_interrupted_restore_does_not_start_with_empty_data(servers: &Servers
     servers.stop_all().await;
     servers.wipe(&[1]);
     servers.restore(1, &backup[..backup.len() / 2]).await.expect_err("half of the backup is missing");
-    let error = servers.try_start(1, servers.settings(1)).await.expect_err("the data is incomplete");
-    assert!(error.contains("restore the backup again"), "{error}");
+    assert_fails_with(servers.try_start(1, servers.settings(1)).await, "restore the backup again");
     servers.wipe(&[1]);
     servers.restore(1, &backup).await.expect("the backup is complete");
 }
@@ -78,7 +77,8 @@ async fn servers_without_the_backup_join_one_that_has_it(servers: &Servers) {
 
 async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Servers) {
     servers.start().await;
-    let (root, password) = (|| "root".to_owned(), || Secret("secret".to_owned()));
+    let root = || "root".to_owned();
+    let password = || Secret("secret".to_owned());
     let ask = async |credentials, request: AuthRequest| {
         let cluster = Cluster::new(servers.addresses(), Options { credentials, ..Options::default() });
         cluster.request(async |node| node.auth(context(), request.clone()).await).await.expect("a response")
@@ -92,15 +92,17 @@ async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Serve
         Ok(AuthResponse::Token(token)) => Some(Credentials::Token(token)),
         other => panic!("{other:?}"),
     };
-    let old = log_in().await;
-    let cluster =
-        Cluster::new(vec![servers.address(1)], Options { credentials: old.clone(), ..Options::default() });
+    let old_token = log_in().await;
+    let cluster = Cluster::new(
+        vec![servers.address(1)],
+        Options { credentials: old_token.clone(), ..Options::default() },
+    );
     let backup = back_up(&cluster.nodes()[0].1).await.expect("the cluster runs the store");
     servers.stop_all().await;
     servers.wipe(&[1, 2, 3]);
     servers.restore(2, &backup).await.expect("the data directory is empty");
     servers.start_all(|_| {}).await;
     wait_until_all_are_voters(servers).await;
-    assert_eq!(ask(old, AuthRequest::WhoAmI).await, Err(AuthError::InvalidToken.into()));
+    assert_eq!(ask(old_token, AuthRequest::WhoAmI).await, Err(AuthError::InvalidToken.into()));
     assert_eq!(ask(log_in().await, AuthRequest::WhoAmI).await, Ok(AuthResponse::Caller(Some(root()))));
 }

@@ -1,6 +1,7 @@
 //! A server's certificate has a server's rights only while that server is a member.
 
 use super::Servers;
+use super::servers::assert_fails_with;
 use crate::certificates::Certificates;
 use kv_cluster::handshake::{self, Hello, Purpose, Reply};
 use kv_cluster::protocol::{Consistency, NodeError};
@@ -13,6 +14,7 @@ use labrpc::tcp::Stream;
 use labrpc::{context, system};
 use real_tokio::io::{AsyncReadExt, AsyncWriteExt};
 use scenario::Scenario;
+use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -52,13 +54,12 @@ fn connect(servers: &Servers, server: u8, tls: &Tls) -> Cluster {
 }
 
 /// Writes with a server's rights, and retries while there is no leader.
-async fn put(cluster: &Cluster) -> Result<(), String> {
+async fn put(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     let put = || KvCall::Put { key: "till".to_owned(), value: "4711".to_owned() };
     loop {
-        match cluster.request(async |node| node.operate(context(), put()).await).await {
-            Ok(Err(NodeError::NoLeader | NodeError::Unknown)) => {}
-            Ok(result) => return result.map(drop).map_err(|error| error.to_string()),
-            Err(error) => return Err(error.to_string()),
+        match cluster.request(async |node| node.operate(context(), put()).await).await? {
+            Err(NodeError::NoLeader | NodeError::Unknown) => {}
+            result => return Ok(result.map(drop)?),
         }
     }
 }
@@ -92,9 +93,10 @@ async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connect
     let certificates = start(servers).await;
     let stolen = steal(certificates, "s3");
     let administrator = servers.node(1);
-    let (client, hello) = (connect(servers, 1, &stolen), hello_of(servers, 3, &stolen).await);
-    assert_eq!(put(&client).await, Ok(()));
-    let (mut as_server, reply) = say_hello(servers, 1, &hello, &stolen).await;
+    let client = connect(servers, 1, &stolen);
+    let hello = hello_of(servers, 3, &stolen).await;
+    put(&client).await.expect("the certificate is a member's");
+    let (mut server_stream, reply) = say_hello(servers, 1, &hello, &stolen).await;
     reply.answer.expect("s3 is a member");
     let (socket, _) = system::connect("host1:2379").await.expect("the server is listening");
     let stream = stolen.connect(socket, ANY_SERVER).await.expect("the certificate is valid");
@@ -106,48 +108,45 @@ async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connect
         // Let the watches start.
         sleep(Duration::from_millis(500)).await;
         while administrator.leave(context(), Server(3)).await.expect("s1 is running").is_err() {}
-        assert_eq!(put(&connect(servers, 1, &steal(certificates, "s2"))).await, Ok(()));
+        put(&connect(servers, 1, &steal(certificates, "s2"))).await.expect("the certificate is a member's");
     };
-    let (events, (_, watched), ()) =
+    let (events, (_, watch_output), ()) =
         tokio::join!(node.events(context(), Keys::One("till".into()), None, 4_000), watch, remove);
     assert!(!matches!(&events, Ok(Ok(Ok(batch))) if !batch.events.is_empty()), "{events:?}");
-    assert!(watched.contains("created") && !watched.contains("events"), "{watched}");
+    assert!(watch_output.contains("created") && !watch_output.contains("events"), "{watch_output}");
     let stale = node.read(context(), "till".to_owned(), Consistency::Stale).await;
     assert!(matches!(stale, Ok(Err(NodeError::Auth(_)))), "{stale:?}");
     let rejoin = node.join(context(), Server(3), None, None).await;
     assert!(matches!(rejoin, Ok(Err(NodeError::Auth(_)))), "{rejoin:?}");
     // The start of a message, which a member's connection would wait to see completed.
-    as_server.write_all(&[0]).await.expect("the connection is open");
-    assert!(!matches!(as_server.read(&mut [0]).await, Ok(1)));
+    server_stream.write_all(&[0]).await.expect("the connection is open");
+    assert!(!matches!(server_stream.read(&mut [0]).await, Ok(1)));
     assert_refused_as_server(servers, &hello, &stolen).await;
     // A restart forgets nothing, and an administrator can undo the removal.
-    servers.stop(1).await;
-    servers.restart(1, |_| {}).await;
-    assert!(
-        put(&connect(servers, 1, &stolen)).await.is_err_and(|error| error.contains("s3 does not belong"))
-    );
+    servers.reboot(1, |_| {}).await;
+    assert_fails_with(put(&connect(servers, 1, &stolen)).await, "s3 does not belong");
     let administrator = servers.node(1);
     while administrator.join(context(), Server(3), None, None).await.expect("s1 is running").is_err() {}
-    assert_eq!(put(&connect(servers, 1, &stolen)).await, Ok(()));
+    put(&connect(servers, 1, &stolen)).await.expect("the certificate is a member's");
 }
 
 /// The old key stands for an earlier server with the same ID, too.
 async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
     let certificates = start(servers).await;
     let old = steal(certificates, "s3");
-    for moves in [false, true] {
+    for changes_address in [false, true] {
         servers.stop(3).await;
         // The next start issues a new key.
         fs::remove_dir_all(certificates.folder("s3")).expect("the directory can be deleted");
-        if moves {
+        if changes_address {
             servers.move_to(3, "host3:8001".to_owned());
         }
         servers.restart(3, |_| {}).await;
         let new = certificates.client(Some("s3"));
-        assert_eq!(put(&connect(servers, 3, &new)).await, Ok(()));
+        put(&connect(servers, 3, &new)).await.expect("the certificate is a member's");
         while put(&connect(servers, 1, &new)).await.is_err() {}
         assert!(put(&connect(servers, 1, &old)).await.is_err());
-        if !moves {
+        if !changes_address {
             assert_refused_as_server(servers, &hello_of(servers, 3, &new).await, &old).await;
         }
     }
@@ -157,7 +156,7 @@ async fn an_unused_certificate_may_only_join(servers: &Servers) {
     let certificates = start(servers).await;
     let unused = steal(certificates, "s4");
     let client = connect(servers, 1, &unused);
-    assert!(put(&client).await.is_err_and(|error| error.contains("permission denied")));
+    assert_fails_with(put(&client).await, "permission denied");
     let other = client.nodes()[0].1.join(context(), Server(5), Some(servers.address(5)), None).await;
     assert!(matches!(other, Ok(Err(NodeError::Auth(_)))), "{other:?}");
     // s2 misses the change, and must still accept s4 as its leader.
@@ -171,19 +170,20 @@ async fn an_unused_certificate_may_only_join(servers: &Servers) {
 }
 
 async fn a_server_that_missed_a_removal_does_not_write_for_the_removed_one(servers: &Servers) {
-    let (stolen, sim) = (steal(start(servers).await, "s3"), &servers.world.sim);
+    let stolen = steal(start(servers).await, "s3");
+    let sim = &servers.world.sim;
     servers.add(4, |_| {}).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
     let client = connect(servers, 2, &stolen);
-    assert_eq!(put(&client).await, Ok(()));
-    let all = [1, 2, 3, 4].map(Server);
-    sim.isolate(Server(2), &all);
+    put(&client).await.expect("the certificate is a member's");
+    let all_servers = [1, 2, 3, 4].map(Server);
+    sim.isolate(Server(2), &all_servers);
     servers.wait_for_loss_of_leader(2).await;
     while servers.node(1).leave(context(), Server(3)).await.expect("s1 is running").is_err() {}
     let heal = async {
         // The request has arrived by then.
         sleep(Duration::from_millis(100)).await;
-        sim.heal_all(&all);
+        sim.heal_all(&all_servers);
     };
     let write = KvCall::Put { key: "stolen".to_owned(), value: "1".to_owned() };
     let (result, ()) = tokio::join!(client.nodes()[0].1.operate(context(), write), heal);

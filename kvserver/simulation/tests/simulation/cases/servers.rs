@@ -9,6 +9,7 @@ use kvclient::protocol::Server;
 use raft_wal::Folder;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -21,12 +22,19 @@ pub(crate) struct Servers {
 }
 
 /// Waits until a condition holds.
-pub(crate) async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let start = Instant::now();
     while !condition().await {
-        assert!(start.elapsed() < Duration::from_secs(60), "timed out waiting for: {what}");
+        assert!(start.elapsed() < Duration::from_secs(60), "timed out waiting for: {description}");
         sleep(Duration::from_millis(10)).await;
     }
+}
+
+/// Checks that an operation has failed with a message that contains `expected`.
+#[track_caller]
+pub(crate) fn assert_fails_with<T>(result: Result<T, impl Display>, expected: &str) {
+    let Err(error) = result else { panic!("expected an error that contains {expected:?}") };
+    assert!(error.to_string().contains(expected), "{error}");
 }
 
 impl Servers {
@@ -57,8 +65,14 @@ impl Servers {
         self.try_start(server, settings).await.expect("the server starts");
     }
 
+    /// Stops a running server, and starts it again.
+    pub(crate) async fn reboot(&self, server: u8, change: impl FnOnce(&mut Settings)) {
+        self.stop(server).await;
+        self.restart(server, change).await;
+    }
+
     /// Starts a machine, and waits until it listens or has failed.
-    pub(crate) async fn try_start(&self, machine: u8, settings: Settings) -> Result<(), String> {
+    pub(crate) async fn try_start(&self, machine: u8, settings: Settings) -> Result<(), StartError> {
         let machine = self.machine(machine);
         assert!(!machine.is_up(), "{} is already running", machine.node());
         machine.settings.replace(settings);
@@ -67,7 +81,7 @@ impl Servers {
             sleep(Duration::from_millis(1)).await;
             match &*machine.phase.borrow() {
                 Phase::Listening => return Ok(()),
-                Phase::Failed(error) => return Err(error.clone()),
+                Phase::Failed(error) => return Err(StartError::Other(error.clone())),
                 _ => {}
             }
         }
@@ -170,11 +184,9 @@ impl Servers {
         file.write_at(0, text.as_bytes()).expect("the disk works");
     }
 
-    pub(crate) async fn restore(&self, server: u8, backup: &[u8]) -> Result<u64, String> {
-        self.offline(server, &self.settings(server), async |dir, settings| {
-            dir.restore(settings, backup).await
-        })
-        .await
+    pub(crate) async fn restore(&self, server: u8, backup: &[u8]) -> Result<u64, StartError> {
+        let settings = self.settings(server);
+        self.offline(server, &settings, async |dir, settings| dir.restore(settings, backup).await).await
     }
 
     /// Runs a command such as `kvserver recover` on a machine that is not running. Raft's rules no longer apply to it.
@@ -183,10 +195,10 @@ impl Servers {
         machine: u8,
         settings: &Settings,
         command: impl AsyncFnOnce(&DataDir, &Settings) -> Result<T, StartError>,
-    ) -> Result<T, String> {
+    ) -> Result<T, StartError> {
         let machine = self.machine(machine);
         machine.is_judged.set(false);
         machine.settings.replace(settings.clone());
-        machine.run_offline(command).await.expect("the power is on").map_err(|error| error.to_string())
+        machine.run_offline(command).await.expect("the power is on")
     }
 }

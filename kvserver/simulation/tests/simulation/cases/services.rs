@@ -1,6 +1,7 @@
 //! Which service a cluster runs.
 
 use super::Servers;
+use super::servers::assert_fails_with;
 use kv_cluster::protocol::Consistency;
 use kv_node::{Service, Settings};
 use labrpc::context;
@@ -19,8 +20,8 @@ async fn assert_write_and_read(servers: &Servers, value: &str) {
     let mut client = servers.client().await;
     client.put("greeting", value).await.expect("the write succeeds");
     for (_, node) in cluster.nodes() {
-        let held = node.read(context(), "greeting".to_owned(), Consistency::Strong).await;
-        assert_eq!(held.expect("the server answers").expect("the read succeeds").value, value);
+        let response = node.read(context(), "greeting".to_owned(), Consistency::Strong).await;
+        assert_eq!(response.expect("the server answers").expect("the read succeeds").value, value);
     }
 }
 
@@ -36,8 +37,7 @@ async fn a_cluster_keeps_its_initial_service(servers: &Servers) {
     assert_eq!(service(servers, 1), "store");
     servers.stop(1).await;
     let other = Settings { service: Some(Service::Lab), ..servers.settings(1) };
-    let error = servers.try_start(1, other).await.expect_err("the settings select a different service");
-    assert!(error.contains("the cluster runs the `store` service"), "{error}");
+    assert_fails_with(servers.try_start(1, other).await, "the cluster runs the `store` service");
     servers.restart(1, |_| {}).await;
     assert_write_and_read(servers, "2").await;
 }
@@ -47,8 +47,7 @@ async fn a_new_cluster_runs_the_lab_service_if_one_of_its_servers_does(servers: 
     assert_write_and_read(servers, "1").await;
     for server in 1..=3 {
         assert_eq!(service(servers, server), "lab");
-        servers.stop(server).await;
-        servers.restart(server, |_| {}).await;
+        servers.reboot(server, |_| {}).await;
     }
     assert_write_and_read(servers, "2").await;
     // A server that joins later learns the service from the others.
@@ -62,14 +61,9 @@ async fn reads_need_no_write_after_all_servers_started_from_snapshots(servers: &
     assert_write_and_read(servers, "1").await;
     // Each snapshot ends with a new leader's internal no-op entry.
     for server in [1, 2, 3, 1, 2, 3] {
-        servers
-            .node(server)
-            .snapshot(context())
-            .await
-            .expect("the server is running")
-            .expect("the snapshot is taken");
-        servers.stop(server).await;
-        servers.restart(server, |_| {}).await;
+        let response = servers.node(server).snapshot(context()).await;
+        response.expect("the server is running").expect("the snapshot is taken");
+        servers.reboot(server, |_| {}).await;
         for reader in 1..=3 {
             assert_eq!(servers.read(reader, "greeting", Consistency::Strong).await.as_deref(), Ok("1"));
         }
@@ -92,8 +86,7 @@ async fn two_of_three_servers_continue_when_one_needs_a_snapshot_without_a_file(
             client.put("greeting", &number.to_string()).await.expect("two servers are a majority");
         }
         servers.stop(2).await;
-        servers.stop(1).await;
-        servers.restart(1, settings).await;
+        servers.reboot(1, settings).await;
         servers.restart(3, settings).await;
         let mut client = servers.client().await;
         client.append("greeting", "!").await.expect("two servers are a majority");

@@ -90,8 +90,10 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         let credentials = Some(Credentials::Password("ann".to_owned(), Secret(password.to_owned())));
         Cluster::new(vec![servers.address(3)], Options { credentials, ..Options::default() })
     };
-    let (cluster, intruder) = (connect("secret"), connect("guessed"));
-    let (node, denied) = (&cluster.nodes()[0].1, Some(NodeError::Auth(AuthError::PermissionDenied)));
+    let cluster = connect("secret");
+    let intruder = connect("guessed");
+    let node = &cluster.nodes()[0].1;
+    let denied = Some(NodeError::Auth(AuthError::PermissionDenied));
     let put = |key: &str| KvCall::Put { key: key.to_owned(), value: "confidential".to_owned() };
     macro_rules! call {
         ($method:ident($($argument:expr),*)) => {

@@ -54,8 +54,8 @@ impl Etcd {
     /// Connects to a random member, and logs in.
     pub(super) async fn connect(cluster: &Cluster, user: &str) -> Option<Etcd> {
         let address = cluster.world.dice.pick(&cluster.member_machines()).settings.borrow().etcd.clone()?;
-        let (options, (socket, _)) =
-            (cluster.options(user), timeout(TIMEOUT, labrpc::system::connect(&address)).await.ok()?.ok()?);
+        let options = cluster.options(user);
+        let (socket, _) = timeout(TIMEOUT, labrpc::system::connect(&address)).await.ok()?.ok()?;
         let stream = match &options.tls {
             Some(tls) => Box::new(timeout(TIMEOUT, tls.connect(socket, ANY_SERVER)).await.ok()?.ok()?),
             None => socket,
@@ -71,11 +71,8 @@ impl Etcd {
     }
 
     pub(super) fn metadata(&self) -> Vec<(&str, &str)> {
-        [("token", &*self.token)]
-            .into_iter()
-            .filter(|_| !self.token.is_empty())
-            .chain([("grpc-timeout", "3S")])
-            .collect()
+        let token = (!self.token.is_empty()).then_some(("token", &*self.token));
+        token.into_iter().chain([("grpc-timeout", "3S")]).collect()
     }
 
     pub(super) async fn call<T: Message + Default + Debug>(
@@ -93,11 +90,8 @@ impl Etcd {
 }
 
 async fn execute(client: &StoreClient, command: Command) -> Result<Answer, Error> {
-    match client
-        .cluster
-        .send_once(Instant::now() + TIMEOUT, async |node| node.execute(context(), command.clone()).await)
-        .await
-    {
+    let request = async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
+    match client.cluster.send_once(Instant::now() + TIMEOUT, request).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(Refusal::NoLease)) => Err(Error::NoLease),
         Err(NodeError::Unknown) => Err(Error::Unknown),
@@ -135,8 +129,8 @@ impl Api {
         match self {
             Api::Native(client) => {
                 let delete = Operation::Delete(Delete { keys: Keys::One(key.into()), previous: false });
-                let Answer { revision, done } = execute(client, Command::Do(delete)).await?;
-                Ok((revision, matches!(done, Done::Delete(1, _))))
+                let Answer { revision, done: result } = execute(client, Command::Do(delete)).await?;
+                Ok((revision, matches!(result, Done::Delete(1, _))))
             }
             Api::Etcd(client) => {
                 let request = etcd::DeleteRangeRequest { key: bytes(key), ..Default::default() };
@@ -158,10 +152,10 @@ impl Api {
         match self {
             Api::Native(client) => {
                 let answer = client.find(&Read::of(Keys::One(key.into())), consistency).await;
-                let Ok(Answer { revision, done: Done::Read(found) }) = answer else {
+                let Ok(Answer { revision, done: Done::Read(result) }) = answer else {
                     return Err(Error::Unknown);
                 };
-                Ok((revision, found.pairs.first().map(|pair| change(pair.modified, &pair.value))))
+                Ok((revision, result.pairs.first().map(|pair| change(pair.modified, &pair.value))))
             }
             Api::Etcd(client) => {
                 let request = etcd::RangeRequest {
@@ -194,12 +188,10 @@ impl Api {
                     to: Operand::Modified(modified),
                 }];
                 let success = value.map(|value| put(key, value, 0)).into_iter().collect();
-                let Answer { revision, done } = execute(
-                    client,
-                    Command::Do(Operation::Txn(Txn { compare, success, failure: Vec::new() })),
-                )
-                .await?;
-                Ok((revision, matches!(done, Done::Txn(true, _))))
+                let txn = Txn { compare, success, failure: Vec::new() };
+                let Answer { revision, done: result } =
+                    execute(client, Command::Do(Operation::Txn(txn))).await?;
+                Ok((revision, matches!(result, Done::Txn(true, _))))
             }
             Api::Etcd(client) => {
                 let compare = vec![etcd::Compare {
@@ -255,16 +247,15 @@ impl Api {
     /// Returns the new time to live in seconds, or 0 if the lease has ended.
     pub(super) async fn renew(&self, lease: LeaseId) -> Result<i64, Error> {
         match self {
-            Api::Native(client) => Ok(client
-                .ask(async |node| node.renew(context(), vec![lease]).await)
-                .await
-                .map_err(|_| Error::Unknown)?[0]),
+            Api::Native(client) => {
+                let response = client.ask(async |node| node.renew(context(), vec![lease]).await).await;
+                Ok(response.map_err(|_| Error::Unknown)?[0])
+            }
             Api::Etcd(client) => {
                 let request = etcd::LeaseKeepAliveRequest { ID: lease };
-                Ok(client
-                    .call::<etcd::LeaseKeepAliveResponse>("etcdserverpb.Lease/LeaseKeepAlive", request)
-                    .await?
-                    .TTL)
+                let response: etcd::LeaseKeepAliveResponse =
+                    client.call("etcdserverpb.Lease/LeaseKeepAlive", request).await?;
+                Ok(response.TTL)
             }
         }
     }
@@ -272,18 +263,15 @@ impl Api {
     /// Returns whether a lease exists, without renewing it.
     pub(super) async fn has_lease(&self, lease: LeaseId) -> Result<bool, Error> {
         match self {
-            Api::Native(client) => Ok(client
-                .ask(async |node| node.remaining(context(), lease).await)
-                .await
-                .map_err(|_| Error::Unknown)?
-                .is_some()),
+            Api::Native(client) => {
+                let response = client.ask(async |node| node.remaining(context(), lease).await).await;
+                Ok(response.map_err(|_| Error::Unknown)?.is_some())
+            }
             Api::Etcd(client) => {
                 let request = etcd::LeaseTimeToLiveRequest { ID: lease, keys: true };
-                Ok(client
-                    .call::<etcd::LeaseTimeToLiveResponse>("etcdserverpb.Lease/LeaseTimeToLive", request)
-                    .await?
-                    .TTL
-                    >= 0)
+                let response: etcd::LeaseTimeToLiveResponse =
+                    client.call("etcdserverpb.Lease/LeaseTimeToLive", request).await?;
+                Ok(response.TTL >= 0)
             }
         }
     }

@@ -4,6 +4,7 @@ use super::api::{Api, Error, Etcd, bytes};
 use super::cluster::{Cluster, GUEST, failure};
 use super::history::{Change, Claim, text};
 use super::{locks, spawn_client};
+use crate::world::Machine;
 use kv_cluster::Failure;
 use kv_cluster::auth::AuthRequest;
 use kv_cluster::protocol::{Consistency, Events, Lease};
@@ -64,40 +65,48 @@ impl Cluster {
 }
 
 async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
-    let (world, history) = (&cluster.world, &cluster.history);
+    let world = &cluster.world;
+    let history = &cluster.history;
     let mut apis = [Api::connect(&cluster, ROOT).await, Api::connect(&cluster, ROOT).await];
-    let (mut modified, mut count) = (BTreeMap::<String, Revision>::new(), 0);
+    let mut modified = BTreeMap::<String, Revision>::new();
+    let mut count = 0;
     // A request right after another one is the most likely to find a server that is behind.
     while cluster.think(world.dice.pick(&[0, 500])).await {
         count += 1;
-        let (key, value) = (format!("{PREFIX}{}", world.dice.draw(1..=3)), format!("c{client}/{count}"));
-        let (api, floor, known) =
-            (&mut apis[count % 2], history.floor(), modified.get(&key).copied().unwrap_or(0));
-        let made = |revision, value: Option<&String>| {
-            Claim::Made(Change { revision, key: key.clone(), value: value.cloned() })
+        let key = format!("{PREFIX}{}", world.dice.draw(1..=3));
+        let value = format!("c{client}/{count}");
+        let api = &mut apis[count % 2];
+        let floor = history.floor();
+        let last_modified = modified.get(&key).copied().unwrap_or(0);
+        let written = |revision, value: Option<&String>| {
+            Claim::Written(Change { revision, key: key.clone(), value: value.cloned() })
         };
-        let compared =
-            |revision, is_equal| Claim::Compared { key: key.clone(), revision, modified: known, is_equal };
+        let comparison = |revision, is_equal| Claim::Compared {
+            key: key.clone(),
+            revision,
+            modified: last_modified,
+            is_equal,
+        };
         let state = |(revision, last)| Claim::State { key: key.clone(), revision, last };
         let kind = world.dice.pick(&["put", "put", "swap", "compare", "get", "get", "get stale", "delete"]);
         let result = match kind {
             "put" => {
-                api.put(&key, &value, 0).await.map(|revision| (revision, vec![made(revision, Some(&value))]))
+                let response = api.put(&key, &value, 0).await;
+                response.map(|revision| (revision, vec![written(revision, Some(&value))]))
             }
             "swap" | "compare" => {
-                api.compare(&key, known, (kind == "swap").then_some(&value)).await.map(|response| {
-                    match response {
-                        (revision, true) if kind == "swap" => {
-                            (revision, vec![made(revision, Some(&value)), compared(revision - 1, true)])
-                        }
-                        (revision, is_equal) => {
-                            (revision, vec![compared(revision, is_equal), Claim::AtMost(value.clone(), 0)])
-                        }
+                let response = api.compare(&key, last_modified, (kind == "swap").then_some(&value)).await;
+                response.map(|response| match response {
+                    (revision, true) if kind == "swap" => {
+                        (revision, vec![written(revision, Some(&value)), comparison(revision - 1, true)])
+                    }
+                    (revision, is_equal) => {
+                        (revision, vec![comparison(revision, is_equal), Claim::AtMost(value.clone(), 0)])
                     }
                 })
             }
             "delete" => api.delete(&key).await.map(|(revision, existed)| {
-                (revision, vec![if existed { made(revision, None) } else { state((revision, None)) }])
+                (revision, vec![if existed { written(revision, None) } else { state((revision, None)) }])
             }),
             _ => {
                 let consistency = if kind == "get" { Consistency::Strong } else { Consistency::Stale };
@@ -110,7 +119,7 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
         let at = world.note(format!("{kind} {key} ({value}): {outcome}"));
         match result {
             Ok((revision, claims)) => {
-                let is_write = matches!(claims[0], Claim::Made(_));
+                let is_write = matches!(claims[0], Claim::Written(_));
                 if kind != "get stale" {
                     history.observe(floor, revision, is_write, at)?;
                 }
@@ -131,24 +140,18 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
 /// Uses the labs' protocol, whose operations the judge checks.
 async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> ScenarioResult {
     let dice = &cluster.world.dice;
-    let members: Vec<_> = cluster
-        .member_machines()
-        .iter()
-        .map(|machine| (machine.settings.borrow().me, machine.address()))
-        .collect();
+    let member = |machine: Rc<Machine>| (machine.settings.borrow().me, machine.address());
+    let members: Vec<_> = cluster.member_machines().into_iter().map(member).collect();
     let members = dice.sample(&members, 9..=9);
     let members = members.iter().map(|(server, address)| (server, address));
-    let mut client = cluster.root(&[]).cluster.client_on(
-        host,
-        Lease { client_id: 4, last_op: 0 },
-        members,
-        Patience::default(),
-    );
+    let lease = Lease { client_id: 4, last_op: 0 };
+    let mut client = cluster.root(&[]).cluster.client_on(host, lease, members, Patience::default());
     for count in 0.. {
         if !cluster.think(500).await {
             break;
         }
-        let (key, value) = ("session".to_owned(), format!("{count},"));
+        let key = "session".to_owned();
+        let value = format!("{count},");
         let call = match dice.draw(0..=4) {
             0 => KvCall::Put { key, value },
             1 | 2 => KvCall::Append { key, value },
@@ -161,7 +164,7 @@ async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> Scena
 
 /// Watches the keys, and resumes after every interruption, with either protocol.
 async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
-    let mut from = cluster.history.floor().0 + 1;
+    let mut from = cluster.history.floor().revision + 1;
     while cluster.think(200).await {
         let claim = |from: &mut Revision, to: Revision, changes: Vec<Change>| {
             let at =
@@ -177,7 +180,7 @@ async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
                             claim(&mut from, next - 1, events.iter().map(Change::from).collect())
                         }
                         // The operator has compacted the history.
-                        Err(Failure::No(_)) => from = cluster.history.floor().0 + 1,
+                        Err(Failure::No(_)) => from = cluster.history.floor().revision + 1,
                         Err(_) => break,
                     }
                 }
@@ -207,7 +210,7 @@ async fn watch_stream(
     loop {
         let response: etcd::WatchResponse = stream.next().await.ok()??;
         if response.compact_revision > 0 {
-            *from = cluster.history.floor().0 + 1;
+            *from = cluster.history.floor().revision + 1;
         }
         let change = |event: &etcd::Event| {
             let pair = event.kv.clone().unwrap_or_default();
@@ -242,8 +245,11 @@ async fn lose_permissions(cluster: Rc<Cluster>) -> ScenarioResult {
             break;
         }
         // New names each time, because a request whose outcome is unknown may still arrive.
-        let (user, role, key) = (GUEST.to_owned(), format!("role{round}"), format!("private/{round}"));
-        let (admin, keys) = (cluster.root(&cluster.addresses()), Keys::One(key.as_str().into()));
+        let user = GUEST.to_owned();
+        let role = format!("role{round}");
+        let key = format!("private/{round}");
+        let admin = cluster.root(&cluster.addresses());
+        let keys = Keys::One(key.as_str().into());
         let change = async |change: AuthChange| {
             admin
                 .send_once(async |node| node.auth(context(), AuthRequest::Change(change.clone())).await)
@@ -267,19 +273,16 @@ async fn lose_permissions(cluster: Rc<Cluster>) -> ScenarioResult {
         if !change(world.dice.pick(&revocations)).await {
             continue;
         }
-        let revoked = world.note(format!("{GUEST} has lost her permission for {key}"));
+        let revoked_at = world.note(format!("{GUEST} has lost her permission for {key}"));
         let (verb, is_done) = match world.dice.draw(0..=2) {
             0 => ("wrote", guest.put(&key, "", 0).await.is_ok()),
             1 => ("compared", guest.compare(&key, 0, None).await.is_ok()),
             _ => ("read", guest.get(&key, Consistency::Strong).await.is_ok()),
         };
         if is_done {
-            let sentence = format!("{GUEST} {verb} {key} after she had lost her permission.");
-            return Err(failure(
-                sentence.clone(),
-                "The request should have been denied.",
-                [revoked, world.note(sentence)],
-            ));
+            let message = format!("{GUEST} {verb} {key} after she had lost her permission.");
+            let at = world.note(message.clone());
+            return Err(failure(message, "The request should have been denied.", [revoked_at, at]));
         }
     }
     Ok(())

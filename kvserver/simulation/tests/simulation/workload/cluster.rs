@@ -68,12 +68,12 @@ pub(super) struct Cluster {
 
 /// Returns a broken promise, with the lines of the trace that show it.
 pub(super) fn failure(
-    sentence: String,
+    message: String,
     expected: &str,
     witnesses: impl IntoIterator<Item = Stamp>,
 ) -> Expectation {
     let witnesses = witnesses.into_iter().map(|at| Witness { at, note: "see this".to_owned() }).collect();
-    unmet("the operators' manual", sentence, expected, witnesses)
+    unmet("the operators' manual", message, expected, witnesses)
 }
 
 pub(super) fn put(key: &str, value: &str, lease: i64) -> Operation {
@@ -127,7 +127,10 @@ impl Cluster {
         let has_password = self.setup.has_users && (!self.setup.has_tls || self.world.dice.percent(30));
         Options {
             timeout: Duration::from_secs(3),
-            tls: self.certificates.as_ref().map(|all| all.client((!has_password).then_some(user))),
+            tls: self
+                .certificates
+                .as_ref()
+                .map(|certificates| certificates.client((!has_password).then_some(user))),
             credentials: has_password
                 .then(|| Credentials::Password(user.to_owned(), Secret(PASSWORD.to_owned()))),
             cluster: None,
@@ -139,13 +142,13 @@ impl Cluster {
     }
 
     /// Repeats an attempt until it succeeds. `task` completes the sentence "The operator could not …".
-    pub(super) async fn insist<T, E: ToString>(
+    pub(super) async fn retry<T, E: ToString>(
         &self,
         task: &str,
         attempt: impl AsyncFn() -> Result<T, E>,
     ) -> Result<T, Expectation> {
-        let (began, last_error) =
-            (self.world.note(format!("the operator wants to {task}")), RefCell::new(String::new()));
+        let start = self.world.note(format!("the operator wants to {task}"));
+        let last_error = RefCell::new(String::new());
         let attempts = async {
             loop {
                 match attempt().await {
@@ -156,12 +159,12 @@ impl Cluster {
             }
         };
         let result = timeout(TASK_TIMEOUT, attempts).await.map_err(|_| {
-            let sentence = format!(
+            let message = format!(
                 "The operator could not {task} in {} s: {}.",
                 TASK_TIMEOUT.as_secs(),
                 last_error.borrow()
             );
-            failure(sentence, "It should succeed once the faults have ended.", [began])
+            failure(message, "It should succeed once the faults have ended.", [start])
         })?;
         self.world.note(format!("done: {task}"));
         Ok(result)
@@ -173,7 +176,7 @@ impl Cluster {
         task: &str,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Expectation> {
-        self.insist(task, async || self.root(&self.addresses()).ask(&request).await).await
+        self.retry(task, async || self.root(&self.addresses()).ask(&request).await).await
     }
 
     /// Starts the servers, some of which lose their power while they create the cluster, and adds the users.
@@ -186,11 +189,11 @@ impl Cluster {
             machine.start();
         }
         let options = Options {
-            tls: self.certificates.as_ref().map(|all| all.client(Some(ROOT))),
+            tls: self.certificates.as_ref().map(|certificates| certificates.client(Some(ROOT))),
             ..Options::default()
         };
         let client = StoreClient::new(self.addresses(), options);
-        self.insist("use the new cluster", async || client.execute(&Command::Do(put("probe", "", 0))).await)
+        self.retry("use the new cluster", async || client.execute(&Command::Do(put("probe", "", 0))).await)
             .await?;
         if !self.setup.has_users {
             return Ok(());
@@ -211,13 +214,13 @@ impl Cluster {
                     Err(error)
                         if ["already", "authentication required"]
                             .iter()
-                            .any(|words| error.to_string().contains(words)) =>
+                            .any(|text| error.to_string().contains(text)) =>
                     {
                         Ok(())
                     }
                     result => result.map(drop),
                 };
-            self.insist("set up the users", attempt).await?;
+            self.retry("set up the users", attempt).await?;
         }
         Ok(())
     }
@@ -261,7 +264,7 @@ impl Cluster {
                     Err(format!("its voters are {voters:?} instead of {expected:?}"))
                 }
             };
-            self.insist(&format!("use {}", machine.node()), attempt).await?;
+            self.retry(&format!("use {}", machine.node()), attempt).await?;
         }
         Ok(())
     }
@@ -270,11 +273,11 @@ impl Cluster {
     pub(super) async fn audit(&self) -> ScenarioResult {
         let read = Read::of(Keys::One("probe".into()));
         let attempt = async || self.root(&self.addresses()).find(&read, Consistency::Strong).await;
-        let revision = self.insist("read the revision", attempt).await?.revision;
+        let revision = self.retry("read the revision", attempt).await?.revision;
         let client = self.root(&self.addresses());
         while self.history.last() < revision {
             let next = async || client.events(&Keys::all(), Some(self.history.last() + 1), 100).await;
-            self.history.extend(self.insist("read the history", next).await?)?;
+            self.history.extend(self.retry("read the history", next).await?)?;
         }
         self.history.check_claims()
     }

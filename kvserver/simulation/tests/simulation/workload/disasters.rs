@@ -24,11 +24,11 @@ pub(super) async fn maybe_strike(cluster: &Cluster) -> ScenarioResult {
 
 impl Cluster {
     fn maybe_cut_power(&self, machine: &Machine) -> bool {
-        let cuts = self.world.dice.percent(40);
-        if cuts {
+        let should_cut = self.world.dice.percent(40);
+        if should_cut {
             machine.fail_at_write(self.world.dice.draw(1..=130));
         }
-        cuts
+        should_cut
     }
 
     async fn lose_all_machines(&self) {
@@ -53,7 +53,7 @@ impl Cluster {
                     .map_err(|_| "the power failed".to_owned())?
                     .map_err(|error| error.to_string())
             };
-            self.insist(&format!("restore the backup on {}", machine.node()), attempt).await?;
+            self.retry(&format!("restore the backup on {}", machine.node()), attempt).await?;
         }
         self.members.replace([1, 2, 3].into());
         machines.iter().for_each(Machine::start);
@@ -81,7 +81,7 @@ impl Cluster {
             let result = survivor.run_offline(async |dir, settings| dir.recover(settings).await).await;
             result.ok_or("the power failed".to_owned())?.map_err(|error| error.to_string())
         };
-        self.insist(&format!("recover {}", survivor.node()), attempt).await?;
+        self.retry(&format!("recover {}", survivor.node()), attempt).await?;
         self.members.replace([survivor.number].into());
         survivor.start();
         self.expect_data(revision).await
@@ -94,23 +94,19 @@ impl Cluster {
         for machine in self.member_machines() {
             let read = Read::of(Keys::with_prefix(b"key/"));
             let attempt = async || self.root(&[machine.address()]).find(&read, Consistency::Strong).await;
-            let answer = self.insist("read the keys", attempt).await?;
+            let answer = self.retry("read the keys", attempt).await?;
             let at = self.world.note(format!("{} has revision {}", machine.node(), answer.revision));
             self.history.observe(floor, answer.revision - 1, false, at)?;
-            let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
-            let found: Vec<_> =
-                found.pairs.iter().map(|pair| (text(&pair.key), Some(text(&pair.value)))).collect();
-            let mut expected: Vec<_> = self
-                .history
-                .state("key/", revision)
-                .into_iter()
-                .map(|Change { key, value, .. }| (key, value))
-                .collect();
+            let Done::Read(actual) = answer.done else { unreachable!("a read returns pairs") };
+            let actual: Vec<_> =
+                actual.pairs.iter().map(|pair| (text(&pair.key), Some(text(&pair.value)))).collect();
+            let state = self.history.state("key/", revision).into_iter();
+            let mut expected: Vec<_> = state.map(|Change { key, value, .. }| (key, value)).collect();
             expected.sort();
-            if found != expected {
-                let sentence =
-                    format!("In the new cluster, {} has {found:?} instead of {expected:?}.", machine.node());
-                return Err(failure(sentence, "It should have the keys that were saved.", [at]).losing_data());
+            if actual != expected {
+                let message =
+                    format!("In the new cluster, {} has {actual:?} instead of {expected:?}.", machine.node());
+                return Err(failure(message, "It should have the keys that were saved.", [at]).losing_data());
             }
         }
         Ok(())

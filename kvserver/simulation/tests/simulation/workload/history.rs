@@ -33,7 +33,7 @@ impl From<&Event> for Change {
 #[derive(Debug)]
 pub(super) enum Claim {
     /// This change was made, and no other one has its value.
-    Made(Change),
+    Written(Change),
     /// This value is written at most so many times.
     AtMost(String, usize),
     /// At this revision, the key's last change was this one, if it exists.
@@ -48,7 +48,10 @@ pub(super) enum Claim {
 
 /// The highest revision that a client has seen, and the response that showed it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Floor(pub(super) Revision, Option<Stamp>);
+pub(super) struct Floor {
+    pub(super) revision: Revision,
+    witness: Option<Stamp>,
+}
 
 #[derive(Default)]
 pub(super) struct History {
@@ -68,12 +71,12 @@ impl History {
         let first = self.last() + 1;
         for change in events.iter().map(Change::from) {
             if !(self.last().max(first)..=self.last() + 1).contains(&change.revision) {
-                let sentence = format!(
+                let message = format!(
                     "A watch on all keys returned revision {} after {}.",
                     change.revision,
                     self.last()
                 );
-                return Err(failure(sentence, "It should return every revision once and in order.", []));
+                return Err(failure(message, "It should return every revision once and in order.", []));
             }
             self.changes.borrow_mut().push(change);
         }
@@ -92,19 +95,16 @@ impl History {
         is_write: bool,
         at: Stamp,
     ) -> ScenarioResult {
-        if revision < floor.0 + Revision::from(is_write) {
-            let sentence = format!(
+        if revision < floor.revision + Revision::from(is_write) {
+            let message = format!(
                 "A request got revision {revision}, although revision {} had been confirmed before it began.",
-                floor.0
+                floor.revision
             );
-            return Err(failure(
-                sentence,
-                "It should see everything that was confirmed before.",
-                floor.1.into_iter().chain([at]),
-            ));
+            let witnesses = floor.witness.into_iter().chain([at]);
+            return Err(failure(message, "It should see everything that was confirmed before.", witnesses));
         }
-        if revision > self.floor.get().0 {
-            self.floor.set(Floor(revision, Some(at)));
+        if revision > self.floor.get().revision {
+            self.floor.set(Floor { revision, witness: Some(at) });
         }
         Ok(())
     }
@@ -135,9 +135,9 @@ impl History {
     pub(super) fn check_claims(&self) -> ScenarioResult {
         for (claim, at) in self.claims.take() {
             match self.contradiction(&claim) {
-                Some(Some(sentence)) => {
+                Some(Some(message)) => {
                     return Err(
-                        failure(sentence, "All responses should agree with one history.", [at]).losing_data()
+                        failure(message, "All responses should agree with one history.", [at]).losing_data()
                     );
                 }
                 Some(None) if !matches!(claim, Claim::AtMost(..)) => {}
@@ -150,14 +150,14 @@ impl History {
     /// Returns `None` if the history does not reach far enough yet.
     fn contradiction(&self, claim: &Claim) -> Option<Option<String>> {
         let changes = self.changes.borrow();
-        let known = |revision: Revision| (revision <= self.last()).then_some(());
+        let require_known = |revision: Revision| (revision <= self.last()).then_some(());
         let count = |value: &Option<String>| changes.iter().filter(|change| change.value == *value).count();
         Some(match claim {
-            Claim::Made(change) => {
-                known(change.revision)?;
-                let is_there =
+            Claim::Written(change) => {
+                require_known(change.revision)?;
+                let is_present =
                     changes.contains(change) && (change.value.is_none() || count(&change.value) == 1);
-                (!is_there)
+                (!is_present)
                     .then(|| format!("A confirmed write is not in the history exactly once: {change:?}."))
             }
             Claim::AtMost(value, limit) => {
@@ -167,13 +167,13 @@ impl History {
                 })
             }
             Claim::State { key, revision, last } => {
-                let actual = known(*revision).map(|()| self.last_change(key, *revision))?;
+                let actual = require_known(*revision).map(|()| self.last_change(key, *revision))?;
                 (actual != *last).then(|| {
                     format!("A read at revision {revision} returned {last:?} instead of {actual:?}.")
                 })
             }
             Claim::Compared { key, revision, modified, is_equal } => {
-                let actual = known(*revision)
+                let actual = require_known(*revision)
                     .map(|()| self.last_change(key, *revision))?
                     .map_or(0, |last| last.revision);
                 ((actual == *modified) != *is_equal).then(|| {
@@ -181,7 +181,7 @@ impl History {
                 })
             }
             Claim::Watched { prefix, from, to, changes: seen } => {
-                known(*to)?;
+                require_known(*to)?;
                 let is_watched = |change: &&Change| {
                     (*from..=*to).contains(&change.revision) && change.key.starts_with(prefix)
                 };
@@ -197,7 +197,8 @@ impl History {
                 })
             }
             Claim::Locked { prefix, key } => {
-                let (mut queue, mut was_first) = (Vec::new(), false);
+                let mut queue = Vec::new();
+                let mut was_first = false;
                 for change in changes.iter().filter(|change| change.key.starts_with(prefix)) {
                     apply(&mut queue, change);
                     was_first |= queue.first().is_some_and(|first| first.key == *key);

@@ -19,40 +19,44 @@ const TTL_SECONDS: i64 = 2;
 
 /// Holds one lease after the other, under the same ID as long as no request can still be on its way.
 pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> ScenarioResult {
-    let (world, ttl) = (&cluster.world, Duration::from_secs(TTL_SECONDS as u64));
-    let (mut api, mut lease) = (Api::connect(&cluster, ROOT).await, (holder + 1) * 1_000);
+    let world = &cluster.world;
+    let ttl = Duration::from_secs(TTL_SECONDS as u64);
+    let mut api = Api::connect(&cluster, ROOT).await;
+    let mut lease = (holder + 1) * 1_000;
     loop {
-        let mut end = Instant::now() + ttl;
+        let mut expires_at = Instant::now() + ttl;
         let mut result = api.grant(lease, TTL_SECONDS).await;
         let mut promise = world.note(format!("grant lease {lease}: {result:?}"));
         if result.is_ok() && world.dice.percent(30) {
             let _ = api.put(&format!("leased/{lease}"), "", lease).await;
         }
-        for renews in world.dice.sample(&[true, false, false], 1..=2).into_iter().filter(|_| result.is_ok()) {
+        for is_renewal in
+            world.dice.sample(&[true, false, false], 1..=2).into_iter().filter(|_| result.is_ok())
+        {
             cluster.think(1_500).await;
-            let sent = Instant::now();
-            let exists = if renews {
+            let sent_at = Instant::now();
+            let exists = if is_renewal {
                 api.renew(lease).await.map(|seconds| seconds > 0)
             } else {
                 api.has_lease(lease).await
             };
-            let at =
-                world.note(format!("{} lease {lease}: {exists:?}", if renews { "renew" } else { "find" }));
-            if exists == Ok(false) && Instant::now() < end {
-                let sentence =
-                    format!("Lease {lease} ended {} ms early.", (end - Instant::now()).as_millis());
+            let at = world
+                .note(format!("{} lease {lease}: {exists:?}", if is_renewal { "renew" } else { "find" }));
+            if exists == Ok(false) && Instant::now() < expires_at {
+                let message =
+                    format!("Lease {lease} ended {} ms early.", (expires_at - Instant::now()).as_millis());
                 return Err(failure(
-                    sentence,
+                    message,
                     "It should last as long as it was granted or renewed.",
                     [promise, at],
                 ));
             }
-            if renews && exists == Ok(true) {
-                (end, promise) = (sent + ttl, at);
+            if is_renewal && exists == Ok(true) {
+                (expires_at, promise) = (sent_at + ttl, at);
             }
         }
         // The leader ends the lease at about this time, too.
-        sleep_until(end).await;
+        sleep_until(expires_at).await;
         if !cluster.think(200).await {
             return Ok(());
         }
@@ -88,12 +92,11 @@ pub(super) async fn take_turns(cluster: Rc<Cluster>, client: u32) -> ScenarioRes
             }
             Api::Native(client) => {
                 let request = LockRequest { name: LOCK, seconds: 3, timeout: Some(Duration::from_secs(3)) };
-                let holding =
-                    with_lock(&client, request, ("the lock", ""), pending(), async |position, _| {
-                        critical_section(&position.key).await;
-                        Ok(())
-                    });
-                let _ = timeout(Duration::from_secs(8), holding).await;
+                let hold = with_lock(&client, request, ("the lock", ""), pending(), async |position, _| {
+                    critical_section(&position.key).await;
+                    Ok(())
+                });
+                let _ = timeout(Duration::from_secs(8), hold).await;
             }
             Api::Etcd(client) => {
                 lease += 1;
@@ -107,11 +110,11 @@ pub(super) async fn take_turns(cluster: Rc<Cluster>, client: u32) -> ScenarioRes
 async fn lock_through_etcd(client: &Etcd, lease: LeaseId, work: impl AsyncFn(&[u8])) -> Result<(), Error> {
     let grant = etcd::LeaseGrantRequest { ID: lease, TTL: TTL_SECONDS };
     client.call::<etcd::LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", grant).await?;
-    let held: etcd::LockResponse =
+    let lock: etcd::LockResponse =
         client.call("v3lockpb.Lock/Lock", etcd::LockRequest { name: bytes(LOCK), lease }).await?;
-    work(&held.key).await;
+    work(&lock.key).await;
     client
-        .call::<etcd::UnlockResponse>("v3lockpb.Lock/Unlock", etcd::UnlockRequest { key: held.key })
+        .call::<etcd::UnlockResponse>("v3lockpb.Lock/Unlock", etcd::UnlockRequest { key: lock.key })
         .await
         .map(drop)
 }

@@ -42,8 +42,8 @@ const MAX_OUTAGE: Duration = Duration::from_secs(15);
 
 fn run(seed: u64) -> Run {
     let setup = Setup::draw(&Dice::new(seed, "setup"));
-    let without = if setup.replays_at_startup { REPLAY_EXEMPTIONS } else { &[] };
-    simulate_without(without, NAME, seed, setup.size, async move |world| {
+    let exemptions = if setup.replays_at_startup { REPLAY_EXEMPTIONS } else { &[] };
+    simulate_without(exemptions, NAME, seed, setup.size, async move |world| {
         let restarter = world.clone();
         let target = Target {
             groups: vec![(1..=setup.size + cluster::SPARE_MACHINES).map(Server).collect()],
@@ -62,11 +62,11 @@ fn run(seed: u64) -> Run {
             repeats: false,
         };
         let adversary = Adversary::new(&world.sim, target);
-        adversary.clone().supervise(Box::pin(story(Cluster::new(world, adversary, setup)))).await
+        adversary.clone().supervise(Box::pin(run_workload(Cluster::new(world, adversary, setup)))).await
     })
 }
 
-async fn story(cluster: Rc<Cluster>) -> ScenarioResult {
+async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
     let supervisor = tokio::spawn(supervise(cluster.clone()));
     cluster.create().await?;
     clients::start(&cluster);
@@ -76,8 +76,8 @@ async fn story(cluster: Rc<Cluster>) -> ScenarioResult {
             attack_machines(&cluster, duration_ms).await;
             heal(&cluster).await
         };
-        let (attacked, operated) = join(attack, operator::act(&cluster)).await;
-        attacked.and(operated)?;
+        let (attack_result, operator_result) = join(attack, operator::act(&cluster)).await;
+        attack_result.and(operator_result)?;
         cluster.await_all_members().await?;
         operator::act_while_calm(&cluster).await?;
         cluster.audit().await?;
@@ -91,7 +91,8 @@ async fn story(cluster: Rc<Cluster>) -> ScenarioResult {
 
 /// Adds the faults that the adversary does not know: those of disks and clocks.
 async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
-    let (dice, sim) = (&cluster.world.dice, &cluster.world.sim);
+    let dice = &cluster.world.dice;
+    let sim = &cluster.world.sim;
     let kinds = dice.sample(&[0, 0, 1, 2], 0..=2);
     for _ in 0..6 {
         cluster.adversary.sleep_ms(duration_ms / 6).await;
@@ -117,19 +118,15 @@ async fn heal(cluster: &Cluster) -> ScenarioResult {
         }
     }
     cluster.adversary.heal();
-    let (healed, at) = (Instant::now(), cluster.world.note("all faults end".to_owned()));
+    let healed_at = Instant::now();
+    let at = cluster.world.note("all faults end".to_owned());
     if !cluster.write_within(&cluster.addresses(), MAX_OUTAGE).await {
-        return Err(failure(
-            format!(
-                "The cluster accepted no write for {} s after the faults had ended.",
-                MAX_OUTAGE.as_secs()
-            ),
-            "It should recover by itself.",
-            [at],
-        ));
+        let seconds = MAX_OUTAGE.as_secs();
+        let message = format!("The cluster accepted no write for {seconds} s after the faults had ended.");
+        return Err(failure(message, "It should recover by itself.", [at]));
     }
     if let Some(path) = std::env::var_os("RAFTLAB_OUTAGES") {
-        let line = format!("{} ms, seed {}\n", healed.elapsed().as_millis(), cluster.world.sim.seed());
+        let line = format!("{} ms, seed {}\n", healed_at.elapsed().as_millis(), cluster.world.sim.seed());
         let file = std::fs::File::options().create(true).append(true).open(path);
         file.and_then(|mut file| file.write_all(line.as_bytes()))
             .expect("RAFTLAB_OUTAGES names a writable file");
@@ -148,8 +145,8 @@ async fn supervise(cluster: Rc<Cluster>) {
                     if !["space", "cannot join"].iter().any(|cause| error.contains(cause)) =>
                 {
                     let at = cluster.world.note(format!("{} has failed: {error}", machine.node()));
-                    let sentence = format!("{} has failed: {error}.", machine.node());
-                    return cluster.adversary.report(Err(failure(sentence, "It should keep running.", [at])));
+                    let message = format!("{} has failed: {error}.", machine.node());
+                    return cluster.adversary.report(Err(failure(message, "It should keep running.", [at])));
                 }
                 Phase::Failed(_) => machine.start(),
                 _ if machine.disk.borrow().has_crashed() && cluster.is_in_service(&machine) => {

@@ -16,7 +16,8 @@ const SELF_JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Does one task, during an attack and after it.
 pub(super) async fn act(cluster: &Cluster) -> ScenarioResult {
-    let (dice, members) = (&cluster.world.dice, cluster.member_machines());
+    let dice = &cluster.world.dice;
+    let members = cluster.member_machines();
     cluster.adversary.sleep_ms(dice.draw(0..=2_000)).await;
     let machine = dice.pick(&members);
     match dice.draw(0..=9) {
@@ -107,15 +108,15 @@ impl Cluster {
                 .await;
         }
         let start = Instant::now();
-        self.insist(&task, async || {
+        self.retry(&task, async || {
             if start.elapsed() > SELF_JOIN_TIMEOUT {
                 self.help_to_join(machine, old).await;
             }
             let status = self.status(machine).await.filter(|status| status.ready && !status.changing);
-            let votes = status.is_some_and(|status| {
+            let is_voter = status.is_some_and(|status| {
                 status.members.iter().any(|member| member.server == server && member.votes)
             });
-            if votes { Ok(()) } else { Err("it is not a voter") }
+            if is_voter { Ok(()) } else { Err("it is not a voter") }
         })
         .await
     }
@@ -136,10 +137,8 @@ impl Cluster {
         let others: Vec<String> =
             self.addresses().into_iter().filter(|address| *address != machine.address()).collect();
         let thief = self.certificates.as_ref().map(|certificates| {
-            StoreClient::new(
-                others,
-                Options { tls: Some(certificates.client(Some(&server.to_string()))), ..Options::default() },
-            )
+            let tls = Some(certificates.client(Some(&server.to_string())));
+            StoreClient::new(others, Options { tls, ..Options::default() })
         });
         let write = async || match &thief {
             Some(thief) => thief.execute(&Command::Do(put("stolen", "", 0))).await.is_ok(),
@@ -148,15 +147,12 @@ impl Cluster {
         write().await;
         self.administer(&format!("remove {server}"), async |node| node.leave(context(), server).await)
             .await?;
-        let removed = self.world.note(format!("{server} has been removed"));
+        let removed_at = self.world.note(format!("{server} has been removed"));
         if write().await {
-            let sentence =
+            let message =
                 format!("A client wrote with the certificate of {server}, after {server} had been removed.");
-            return Err(failure(
-                sentence.clone(),
-                "The request should have been denied.",
-                [removed, self.world.note(sentence)],
-            ));
+            let at = self.world.note(message.clone());
+            return Err(failure(message, "The request should have been denied.", [removed_at, at]));
         }
         // Clients may still find it.
         self.adversary.sleep_ms(self.world.dice.pick(&[0, 0, 2_000])).await;
@@ -182,35 +178,34 @@ impl Cluster {
     pub(super) async fn back_up(&self) -> ScenarioResult {
         let floor = self.history.floor();
         let attempt = async || {
-            let (client, mut backup, mut next) = (self.root(&self.addresses()[..1]), (Vec::new(), 0), None);
+            let client = self.root(&self.addresses()[..1]);
+            let mut bytes = Vec::new();
+            let mut revision = 0;
+            let mut next = None;
             while let Some(part) = client.send_once(async |node| node.backup(context(), next).await).await? {
                 next = Some((part.number, next.map_or(1, |(_, count)| count + 1)));
-                backup.0.extend(part.bytes);
-                backup.1 = part.revision;
+                bytes.extend(part.bytes);
+                revision = part.revision;
             }
-            Ok::<_, kv_cluster::Failure>(backup)
+            Ok::<_, kv_cluster::Failure>((bytes, revision))
         };
-        let backup = self.insist("back up the store", attempt).await?;
-        self.history.observe(
-            floor,
-            backup.1,
-            false,
-            self.world.note(format!("backup: revision {}", backup.1)),
-        )?;
-        self.backup.replace(Some(backup));
+        let (bytes, revision) = self.retry("back up the store", attempt).await?;
+        let at = self.world.note(format!("backup: revision {revision}"));
+        self.history.observe(floor, revision, false, at)?;
+        self.backup.replace(Some((bytes, revision)));
         Ok(())
     }
 
     /// Checks that a server does not take part. `reason` completes the sentence "… although".
     async fn expect_exclusion(&self, machine: &Rc<Machine>, reason: &str) -> ScenarioResult {
-        let started = self.world.note(format!("{} starts, although {reason}", machine.node()));
+        let started_at = self.world.note(format!("{} starts, although {reason}", machine.node()));
         machine.start();
         for _ in 0..8 {
             sleep(Duration::from_millis(300)).await;
             if self.status(machine).await.is_some_and(|status| status.leader.is_some()) {
-                let sentence = format!("{} took part in the cluster, although {reason}.", machine.node());
+                let message = format!("{} took part in the cluster, although {reason}.", machine.node());
                 return Err(
-                    failure(sentence, "The other servers should have refused it.", [started]).losing_data()
+                    failure(message, "The other servers should have refused it.", [started_at]).losing_data()
                 );
             }
         }
@@ -256,11 +251,11 @@ impl Cluster {
             node.join(context(), Server(machine.number), Some(machine.address()), None).await
         };
         let reason = format!("its address still belongs to {}", old.node());
-        let by_hand = async {
+        let manual_join = async {
             sleep(Duration::from_secs(1)).await;
             self.root(&self.addresses()).ask(join).await
         };
-        futures::future::join(self.expect_exclusion(&machine, &reason), by_hand).await.0?;
+        futures::future::join(self.expect_exclusion(&machine, &reason), manual_join).await.0?;
         machine.stop().await;
         self.join(&machine, Some(old)).await
     }
@@ -284,20 +279,17 @@ impl Cluster {
         sleep(Duration::from_millis(1)).await;
         let copy = machine.disk.borrow().copy(self.world.dice.draw(0..=u64::MAX));
         machine.disk.replace(copy);
-        let started = self.world.note(format!("{} starts from a copy of its files", machine.node()));
+        let started_at = self.world.note(format!("{} starts from a copy of its files", machine.node()));
         machine.start();
         sleep(Duration::from_micros(1)).await;
         let is_refused = matches!(machine.phase.replace(Phase::Stopped), Phase::Failed(error) if error.contains("is a copy"));
         if !is_refused {
-            let sentence = format!("{} started from a copy of its files.", machine.node());
-            return Err(failure(sentence, "It should wait for `kvserver adopt`.", [started]));
+            let message = format!("{} started from a copy of its files.", machine.node());
+            return Err(failure(message, "It should wait for `kvserver adopt`.", [started_at]));
         }
         if let Some(Err(error)) = machine.run_offline(async |dir, settings| dir.adopt(settings)).await {
-            return Err(failure(
-                format!("The copy of a stopped server was not adopted: {error}."),
-                "It should be.",
-                [started],
-            ));
+            let message = format!("The copy of a stopped server was not adopted: {error}.");
+            return Err(failure(message, "It should be.", [started_at]));
         }
         machine.start();
         self.await_all_members().await

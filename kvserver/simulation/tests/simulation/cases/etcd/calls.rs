@@ -23,23 +23,19 @@ async fn a_lock_is_exclusive_and_passes_to_the_next_waiter(servers: &Servers) {
     let client = servers.etcd(1).await;
     let lock = |lease| LockRequest { name: "door".into(), lease };
     for id in [1, 2, 3] {
-        let grant = LeaseGrantRequest { TTL: 60, ID: id };
-        client
-            .call::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant)
-            .await
-            .expect("the lease is granted");
+        super::grant_lease(&client, id).await;
     }
     let first: LockResponse = client.call("v3lockpb.Lock/Lock", &lock(1)).await.expect("the lock is granted");
     assert_eq!(&*first.key, b"door/1");
     // A client that gives up must leave the queue.
-    let hurried = servers.etcd(1).await;
+    let impatient = servers.etcd(1).await;
     let second = lock(2);
-    let waiting = hurried.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
+    let waiting = impatient.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
     assert!(tokio::time::timeout(Duration::from_millis(200), waiting).await.is_err());
     let second = async {
-        let held: LockResponse =
+        let response: LockResponse =
             client.call("v3lockpb.Lock/Lock", &lock(3)).await.expect("the lock is granted later");
-        assert_eq!(&*held.key, b"door/3");
+        assert_eq!(&*response.key, b"door/3");
     };
     let unlock = async {
         sleep(Duration::from_millis(100)).await;
@@ -57,23 +53,26 @@ async fn missing_leases_are_reported_as_in_etcd(servers: &Servers) {
     let client = servers.etcd(1).await;
     let mut stream = client.open("etcdserverpb.Lease/LeaseKeepAlive").await;
     stream.send_message(&LeaseKeepAliveRequest { ID: 7 });
-    let kept: LeaseKeepAliveResponse =
+    let renewal: LeaseKeepAliveResponse =
         stream.next().await.expect("the stream stays open").expect("the server answers");
-    assert_eq!((kept.ID, kept.TTL), (7, 0));
-    let asked = LeaseTimeToLiveRequest { ID: 7, keys: true };
-    let left: LeaseTimeToLiveResponse =
-        client.call("etcdserverpb.Lease/LeaseTimeToLive", &asked).await.expect("the server answers");
-    assert_eq!((left.TTL, left.grantedTTL), (-1, 0));
+    assert_eq!((renewal.ID, renewal.TTL), (7, 0));
+    let request = LeaseTimeToLiveRequest { ID: 7, keys: true };
+    let remaining: LeaseTimeToLiveResponse =
+        client.call("etcdserverpb.Lease/LeaseTimeToLive", &request).await.expect("the server answers");
+    assert_eq!((remaining.TTL, remaining.grantedTTL), (-1, 0));
     let with_lease = PutRequest { lease: 7, ..put("a", "b") };
-    let refused = client.call::<PutResponse>("etcdserverpb.KV/Put", &with_lease).await;
-    assert_eq!(refused, Err((5, "etcdserver: requested lease not found".to_owned())));
+    let result = client.call::<PutResponse>("etcdserverpb.KV/Put", &with_lease).await;
+    assert_eq!(result, Err((5, "etcdserver: requested lease not found".to_owned())));
 }
 
 async fn auth_calls_report_no_users(servers: &Servers) {
     servers.start_all(|_| {}).await;
     for path in ["auth/user/list", "auth/role/list", "auth/disable"] {
-        let told = servers.json(1, path, &value!({})).await.expect("the server answers");
-        assert!(told.as_object().is_some_and(|fields| fields.keys().eq(["header"])), "{path}: {told}");
+        let response = servers.json(1, path, &value!({})).await.expect("the server answers");
+        assert!(
+            response.as_object().is_some_and(|fields| fields.keys().eq(["header"])),
+            "{path}: {response}"
+        );
     }
     for (path, error) in [
         ("auth/user/get", "etcdserver: user name not found"),
@@ -95,25 +94,25 @@ async fn a_large_range_is_complete_and_consistent(servers: &Servers) {
         let txn = TxnRequest { success: (first..first + 100).map(op).collect(), ..TxnRequest::default() };
         client.call::<TxnResponse>("etcdserverpb.KV/Txn", &txn).await.expect("the write succeeds");
     }
-    let all = RangeRequest { key: "key".into(), range_end: "kez".into(), ..RangeRequest::default() };
+    let all_keys = RangeRequest { key: "key".into(), range_end: "kez".into(), ..RangeRequest::default() };
     let read = async |range: RangeRequest| {
         let read: RangeResponse =
             client.call("etcdserverpb.KV/Range", &range).await.expect("the read succeeds");
         read
     };
     // Writes must be possible while a large range is being read.
-    let deleting = async {
+    let delete = async {
         let delete = DeleteRangeRequest { key: key(KEYS - 1), ..DeleteRangeRequest::default() };
         client
             .call::<DeleteRangeResponse>("etcdserverpb.KV/DeleteRange", &delete)
             .await
             .expect("the revision is compacted");
     };
-    let (whole, ()) = futures::join!(read(all.clone()), deleting);
-    assert_eq!((whole.kvs.len() as i64, whole.more), (whole.count, false));
-    assert!(whole.kvs.iter().enumerate().all(|(number, pair)| pair.key == key(number)));
+    let (full, ()) = futures::join!(read(all_keys.clone()), delete);
+    assert_eq!((full.kvs.len() as i64, full.more), (full.count, false));
+    assert!(full.kvs.iter().enumerate().all(|(number, pair)| pair.key == key(number)));
     for (limit, keys, more) in [(5_000, 5_000, true), (10_500, 10_500, true), (10_999, 10_999, false)] {
-        let part = read(RangeRequest { limit, keys_only: true, ..all.clone() }).await;
+        let part = read(RangeRequest { limit, keys_only: true, ..all_keys.clone() }).await;
         assert_eq!((part.count, part.kvs.len(), part.more), (10_999, keys, more), "{limit}");
         assert!(part.kvs.iter().all(|pair| pair.value.is_empty() && pair.version == 1));
     }

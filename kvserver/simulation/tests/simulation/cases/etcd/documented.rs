@@ -21,14 +21,14 @@ pub(super) const CASES: &[Scenario] = &[
 const NEEDS_LEADER: (&str, &str) = ("hasleader", "true");
 
 /// Repeats a request until it returns the expected response.
-async fn wait_for_response(client: &Client, path: &str, answer: (u16, &str)) {
-    let began = Instant::now();
+async fn wait_for_response(client: &Client, path: &str, expected: (u16, &str)) {
+    let start = Instant::now();
     loop {
-        let told = client.http(path, &[], "").await;
-        if (told.0, &*told.1) == answer {
+        let response = client.http(path, &[], "").await;
+        if (response.0, &*response.1) == expected {
             return;
         }
-        assert!(began.elapsed() < Duration::from_secs(30), "{path}: {told:?}");
+        assert!(start.elapsed() < Duration::from_secs(30), "{path}: {response:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -37,14 +37,18 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
     servers.start_all(|_| {}).await;
     let client = servers.etcd(1).await;
     wait_for_response(&client, "/health", (200, r#"{"health":"true","reason":""}"#)).await;
-    let mut kept = client.open_with("etcdserverpb.Lease/LeaseKeepAlive", &[NEEDS_LEADER]).await;
-    kept.send_message(&LeaseKeepAliveRequest { ID: 7 });
-    kept.next::<LeaseKeepAliveResponse>().await.expect("the server answers");
+    let mut keep_alive = client.open_with("etcdserverpb.Lease/LeaseKeepAlive", &[NEEDS_LEADER]).await;
+    keep_alive.send_message(&LeaseKeepAliveRequest { ID: 7 });
+    keep_alive.next::<LeaseKeepAliveResponse>().await.expect("the server answers");
     servers.stop(2).await;
     servers.stop(3).await;
 
     let no_leader = (14, "etcdserver: no leader".to_owned());
-    assert_eq!(kept.next::<LeaseKeepAliveResponse>().await, Err(no_leader.clone()), "the stream must end");
+    assert_eq!(
+        keep_alive.next::<LeaseKeepAliveResponse>().await,
+        Err(no_leader.clone()),
+        "the stream must end"
+    );
     wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#)).await;
     wait_for_response(&client, "/health?serializable=true", (200, r#"{"health":"true","reason":""}"#)).await;
     for method in [
@@ -72,15 +76,17 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
     // The same checks over JSON. Streaming methods have a different error format.
     let header = [("grpc-metadata-hasleader", "true")];
     let error = "etcdserver: no leader";
-    let one = value!({"error": error, "message": error, "code": 14});
+    let unary_error = value!({"error": error, "message": error, "code": 14});
     let error =
         value!({"grpc_code": 14, "http_code": 503, "message": error, "http_status": "Service Unavailable"});
-    for (path, expected) in
-        [("/v3/kv/range", &one), ("/v3/watch", &value!({"error": error})), ("/v3/lease/leases", &one)]
-    {
-        let (status, told) = client.http(path, &header, "{}").await;
-        let told: Value = serde_json::from_str(&told).expect("the JSON is valid");
-        assert_eq!((status, &told), (503, expected), "{path}");
+    for (path, expected) in [
+        ("/v3/kv/range", &unary_error),
+        ("/v3/watch", &value!({"error": error})),
+        ("/v3/lease/leases", &unary_error),
+    ] {
+        let (status, response) = client.http(path, &header, "{}").await;
+        let response: Value = serde_json::from_str(&response).expect("the JSON is valid");
+        assert_eq!((status, &response), (503, expected), "{path}");
     }
 }
 
@@ -114,8 +120,8 @@ async fn json_and_grpc_share_a_connection_that_outlives_cancelled_calls(servers:
     let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
     let read: RangeResponse = client.call("etcdserverpb.KV/Range", &range).await.expect("the read succeeds");
     assert_eq!(read.kvs[0].version, 3);
-    let long = "x".repeat(1 << 20);
-    let put = PutRequest { key: "long".into(), value: long.into(), ..PutRequest::default() };
+    let long_value = "x".repeat(1 << 20);
+    let put = PutRequest { key: "long".into(), value: long_value.into(), ..PutRequest::default() };
     client.call::<PutResponse>("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
     let (_, read) = client.http("/v3/kv/range", &[], r#"{"key":"bG9uZw=="}"#).await;
     assert!(read.len() > 4 << 18, "the response must exceed the flow-control window: {}", read.len());
@@ -142,11 +148,11 @@ async fn a_lease_may_have_a_negative_id(servers: &Servers) {
         );
         let put = value!({"key": "YQ==", "value": "Yg==", "lease": id});
         servers.json(3, "kv/put", &put).await.expect("the lease exists");
-        let left = servers
+        let remaining = servers
             .json(3, "lease/timetolive", &value!({"ID": id, "keys": true}))
             .await
             .expect("the lease exists");
-        assert_eq!((&left["grantedTTL"], &left["keys"]), (&value!("60"), &value!(["YQ=="])));
+        assert_eq!((&remaining["grantedTTL"], &remaining["keys"]), (&value!("60"), &value!(["YQ=="])));
         servers.json(3, "lease/revoke", &value!({"ID": id})).await.expect("the lease is revoked");
         assert_eq!(
             servers.json(3, "kv/range", &value!({"key": "YQ=="})).await.expect("the read succeeds")["kvs"],
@@ -155,11 +161,11 @@ async fn a_lease_may_have_a_negative_id(servers: &Servers) {
     }
     // Encoded the way etcd's own clients do it.
     servers.json(3, "lease/grant", &value!({"ID": -31, "TTL": 60})).await.expect("the lease is granted");
-    let held = servers
+    let lock = servers
         .json(3, "lock/lock", &value!({"name": "YQ==", "lease": -31}))
         .await
         .expect("the lock is granted");
-    assert_eq!(held["key"], "YS8tMWY=", "a/-1f");
+    assert_eq!(lock["key"], "YS8tMWY=", "a/-1f");
 }
 
 /// A client that learns of a renewal at some revision knows that the lease existed at that revision. Here the responses
@@ -168,31 +174,33 @@ async fn a_renewal_reports_a_revision_at_which_the_lease_existed(servers: &Serve
     const RENEWALS: usize = 5_000;
     servers.start_all(|_| {}).await;
     let client = servers.etcd(1).await;
-    let grant = LeaseGrantRequest { TTL: 60, ID: 7 };
-    client
-        .call::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant)
-        .await
-        .expect("the lease is granted");
+    super::grant_lease(&client, 7).await;
     let put = PutRequest { key: "a".into(), lease: 7, ..PutRequest::default() };
     client.call::<PutResponse>("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
-    let slow = servers.etcd(1).await;
-    let mut stream = slow.open("etcdserverpb.Lease/LeaseKeepAlive").await;
+    let slow_client = servers.etcd(1).await;
+    let mut stream = slow_client.open("etcdserverpb.Lease/LeaseKeepAlive").await;
     (0..RENEWALS).for_each(|_| stream.send_message(&LeaseKeepAliveRequest { ID: 7 }));
     // Long enough for the server to fill the flow-control window.
     sleep(Duration::from_millis(500)).await;
     let revoke = LeaseRevokeRequest { ID: 7 };
     let revoked: LeaseRevokeResponse =
         client.call("etcdserverpb.Lease/LeaseRevoke", &revoke).await.expect("the lease is revoked");
-    let revoked = revoked.header.expect("the field is set").revision;
-    let mut late = 0;
+    let revoked_at = revoked.header.expect("the field is set").revision;
+    let mut late_renewals = 0;
     for _ in 0..RENEWALS {
-        let kept: LeaseKeepAliveResponse =
+        let renewal: LeaseKeepAliveResponse =
             stream.next().await.expect("the stream continues").expect("the stream continues");
-        let told = kept.header.expect("the field is set").revision;
-        assert!(kept.TTL == 0 || told < revoked, "renewed at revision {told}, but revoked at {revoked}");
-        late += usize::from(kept.TTL == 0);
+        let revision = renewal.header.expect("the field is set").revision;
+        assert!(
+            renewal.TTL == 0 || revision < revoked_at,
+            "renewed at revision {revision}, but revoked at {revoked_at}"
+        );
+        late_renewals += usize::from(renewal.TTL == 0);
     }
-    assert!(late > 0, "all responses arrived before the lease was revoked, so this test proves nothing");
+    assert!(
+        late_renewals > 0,
+        "all responses arrived before the lease was revoked, so this test proves nothing"
+    );
 }
 
 async fn the_status_contains_the_size_of_the_data(servers: &Servers) {

@@ -32,7 +32,8 @@ fn compressed(message: &impl Message) -> Vec<u8> {
 
 async fn requests_are_decompressed_and_malformed_ones_get_the_standard_codes(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    let (gzip, plain) = (("grpc-encoding", "gzip"), framed(&put(1)).to_vec());
+    let gzip = ("grpc-encoding", "gzip");
+    let plain = framed(&put(1)).to_vec();
     let timeout = |value| ("grpc-timeout", value);
     let client = servers.etcd(1).await;
     for (header, body, expected) in [
@@ -68,7 +69,8 @@ async fn a_write_is_never_proposed_after_its_caller_has_given_up(servers: &Serve
     client.call::<PutResponse>(PUT, &put(1)).await.expect("the write succeeds");
     servers.stop(2).await;
     servers.wait_for_loss_of_leader(1).await;
-    let (start, delete) = (Instant::now(), DeleteRangeRequest { key: "a".into(), ..Default::default() });
+    let start = Instant::now();
+    let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
     let deadline = [("grpc-timeout", "100m")];
     let expired =
         client.call_with::<DeleteRangeResponse>("etcdserverpb.KV/DeleteRange", &deadline, &delete).await;

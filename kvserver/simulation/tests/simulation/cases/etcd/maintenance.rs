@@ -62,23 +62,20 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     let token = add_users(servers).await;
     let contents = async |token: &str| {
         let call = async |path, request| servers.json_with(1, path, Some(token), &request).await.expect(path);
-        let all = call("kv/range", json!({"key": "AA==", "range_end": "AA=="})).await;
-        let (leases, role) =
-            (call("lease/leases", json!({})).await, call("auth/role/get", json!({"role": "writer"})).await);
-        [&all["kvs"], &all["header"]["revision"], &leases["leases"], &role["perm"]].map(Value::clone)
+        let range = call("kv/range", json!({"key": "AA==", "range_end": "AA=="})).await;
+        let leases = call("lease/leases", json!({})).await;
+        let role = call("auth/role/get", json!({"role": "writer"})).await;
+        [&range["kvs"], &range["header"]["revision"], &leases["leases"], &role["perm"]].map(Value::clone)
     };
-    let (before, client, mut file) = (contents(&token).await, servers.etcd(1).await, Vec::new());
-    let mut parts = client.open_with("etcdserverpb.Maintenance/Snapshot", &[("token", &token)]).await;
-    parts.send_message(&SnapshotRequest {});
-    while let Some(SnapshotResponse { blob, .. }) = parts.next().await.expect("the snapshot is sent") {
-        file.extend(blob);
-    }
+    let before = contents(&token).await;
+    let client = servers.etcd(1).await;
+    let file = super::download_snapshot(&client, &[("token", &token)]).await;
     EtcdSnapshot::read(&file[..file.len() - 1], false).expect_err("the checksum is incomplete");
     let backup = EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
 
     servers.stop_all().await;
     servers.wipe(&[1, 2, 3]);
-    assert_eq!(servers.restore(1, &backup).await, Ok(101));
+    assert_eq!(servers.restore(1, &backup).await.expect("the data directory is empty"), 101);
     servers.start().await;
     servers.wait_for_members(&[1, 2, 3]).await;
     let token = log_in(servers, "root", "secret").await.expect("the password is the same");
@@ -126,14 +123,13 @@ async fn old_revisions_are_compacted_by_count_and_by_age(servers: &Servers) {
     for _ in 2..=10 {
         servers.put("a").await;
     }
-    let has =
+    let read_at =
         async |revision| servers.json(1, "kv/range", &json!({"key": "YQ==", "revision": revision})).await;
-    wait_until("the compaction by count", async || has(7).await.is_err()).await;
-    has(8).await.expect("it is one of the last three");
-    servers.stop(1).await;
-    servers.restart(1, |settings| settings.max_history_age = Some(Duration::from_secs(10))).await;
+    wait_until("the compaction by count", async || read_at(7).await.is_err()).await;
+    read_at(8).await.expect("it is one of the last three");
+    servers.reboot(1, |settings| settings.max_history_age = Some(Duration::from_secs(10))).await;
     sleep(Duration::from_secs(9)).await;
-    has(8).await.expect("the server cannot know that it is older");
-    wait_until("the compaction by age", async || has(9).await.is_err()).await;
-    has(10).await.expect("it is the current revision");
+    read_at(8).await.expect("the server cannot know that it is older");
+    wait_until("the compaction by age", async || read_at(9).await.is_err()).await;
+    read_at(10).await.expect("it is the current revision");
 }

@@ -21,13 +21,13 @@ async fn member(servers: &Servers, server: u8, verb: &str, request: &Value) -> R
 
 /// Returns each member's ID and state, for example `1 voter, 2 unstarted learner`.
 async fn members(servers: &Servers, server: u8) -> String {
-    let listed = member(servers, server, "list", &value!({"linearizable": true})).await.unwrap_or_default();
+    let response = member(servers, server, "list", &value!({"linearizable": true})).await.unwrap_or_default();
     let describe = |member: &Value| {
         let started = if member["name"].is_string() { "" } else { "unstarted " };
         let role = if member["isLearner"] == true { "learner" } else { "voter" };
         format!("{} {started}{role}", member["ID"].as_str().unwrap_or_default())
     };
-    listed["members"].as_array().into_iter().flatten().map(describe).collect::<Vec<_>>().join(", ")
+    response["members"].as_array().into_iter().flatten().map(describe).collect::<Vec<_>>().join(", ")
 }
 
 async fn get(servers: &Servers, server: u8, path: &str) -> (u16, String) {
@@ -91,13 +91,11 @@ async fn a_server_without_a_leader_is_alive_but_not_ready(servers: &Servers) {
         format!(r#"grpc_server_handled_total{{grpc_code="InvalidArgument",{put} 1"#),
         "etcd_debugging_mvcc_keys_total 1".to_owned(),
     ] {
-        assert!(metrics.lines().any(|one| one == line), "`{line}` is missing in {metrics}");
+        assert!(metrics.lines().any(|actual| actual == line), "`{line}` is missing in {metrics}");
     }
     // Only the leader measures round trips.
-    for name in include_str!("../../../../../etcd/clients/dashboard-metrics")
-        .lines()
-        .filter(|name| !name.contains("round_trip"))
-    {
+    let dashboard_metrics = include_str!("../../../../../etcd/clients/dashboard-metrics");
+    for name in dashboard_metrics.lines().filter(|name| !name.contains("round_trip")) {
         assert!(metrics.lines().any(|line| line.starts_with(name)), "{name} is missing in {metrics}");
     }
 
@@ -113,33 +111,17 @@ async fn a_server_without_a_leader_is_alive_but_not_ready(servers: &Servers) {
 
 async fn a_snapshot_and_a_watch_have_both_changes_of_a_key_in_one_revision(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    let (put, delete) = (
-        value!({"request_put": {"key": "YQ=="}}),
-        value!({"request_delete_range": {"key": "AA==", "range_end": "AA=="}}),
-    );
+    let put = value!({"request_put": {"key": "YQ=="}});
+    let delete = value!({"request_delete_range": {"key": "AA==", "range_end": "AA=="}});
     servers.json(1, "kv/txn", &value!({"success": [put, delete]})).await.expect("etcd accepts this");
-    let (file, events) = {
-        let client = servers.etcd(1).await;
-        let (mut parts, mut file) = (client.open("etcdserverpb.Maintenance/Snapshot").await, Vec::new());
-        parts.send_message(&SnapshotRequest {});
-        while let Some(SnapshotResponse { blob, .. }) = parts.next().await.expect("the snapshot is sent") {
-            file.extend(blob);
-        }
-        let mut watch = client.open("etcdserverpb.Watch/Watch").await;
-        let create =
-            WatchCreateRequest { key: "a".into(), start_revision: 2, ..WatchCreateRequest::default() };
-        watch.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
-        watch.next::<WatchResponse>().await.expect("the watch is created");
-        (
-            file,
-            watch
-                .next::<WatchResponse>()
-                .await
-                .expect("the stream continues")
-                .expect("there are events")
-                .events,
-        )
-    };
+    let client = servers.etcd(1).await;
+    let file = super::download_snapshot(&client, &[]).await;
+    let mut watch = client.open("etcdserverpb.Watch/Watch").await;
+    let create = WatchCreateRequest { key: "a".into(), start_revision: 2, ..WatchCreateRequest::default() };
+    watch.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
+    watch.next::<WatchResponse>().await.expect("the watch is created");
+    let response = watch.next::<WatchResponse>().await.expect("the stream continues");
+    let events = response.expect("there are events").events;
     assert_eq!(events.iter().map(|event| event.r#type).collect::<Vec<_>>(), [0, 1]);
     let snapshot = EtcdSnapshot::read(&file, false).expect("the snapshot is valid");
     let store = kv_node::replication::load(&*snapshot.backup).expect("the backup is valid").machine.store;

@@ -69,7 +69,8 @@ async fn every_write_is_acknowledged_or_has_no_effect(servers: &Servers) {
 
 async fn streams_and_lock_waiters_are_sent_to_another_server(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    let (client, observer) = (servers.etcd(1).await, servers.etcd(2).await);
+    let client = servers.etcd(1).await;
+    let observer = servers.etcd(2).await;
     let lock = LockRequest { name: "door".into(), lease: 0 };
     observer.call::<LockResponse>("v3lockpb.Lock/Lock", &lock).await.expect("the lock is free");
     let mut waiter = client.open("v3lockpb.Lock/Lock").await;

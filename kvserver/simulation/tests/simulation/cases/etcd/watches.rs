@@ -31,16 +31,17 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
     let client = servers.etcd(1).await;
     put(&client, "a", vec![1]).await;
     let mut stream = client.open("etcdserverpb.Watch/Watch").await;
-    let of = |key: &'static str| WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
-    create(&mut stream, WatchCreateRequest { start_revision: 1, ..of("a") });
+    let watch_on =
+        |key: &'static str| WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
+    create(&mut stream, WatchCreateRequest { start_revision: 1, ..watch_on("a") });
     let created = next(&mut stream).await;
     assert_eq!((created.watch_id, created.created), (0, true));
     assert_eq!(next(&mut stream).await.events.len(), 1);
-    create(&mut stream, WatchCreateRequest { watch_id: 5, ..of("b") });
+    create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_on("b") });
     assert_eq!(next(&mut stream).await.watch_id, 5);
-    create(&mut stream, WatchCreateRequest { watch_id: 5, ..of("c") });
-    let refused = next(&mut stream).await;
-    assert_eq!((refused.watch_id, refused.created, refused.canceled), (-1, true, true));
+    create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_on("c") });
+    let refusal = next(&mut stream).await;
+    assert_eq!((refusal.watch_id, refusal.created, refusal.canceled), (-1, true, true));
     // Another key has changed, and all watches have received all of their events.
     let last = put(&client, "z", vec![1]).await;
     stream.send_message(&WatchRequest {
@@ -51,12 +52,12 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
     assert_eq!((progress.watch_id, progress.header.expect("the field is set").revision), (-1, last));
     let cancel_request = Some(WatchCancelRequest { watch_id: 0 });
     stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
-    let ended = next(&mut stream).await;
-    assert_eq!((ended.watch_id, ended.canceled), (0, true));
+    let cancellation = next(&mut stream).await;
+    assert_eq!((cancellation.watch_id, cancellation.canceled), (0, true));
     put(&client, "a", vec![2]).await;
     put(&client, "b", vec![2]).await;
-    let told = next(&mut stream).await;
-    assert_eq!((told.watch_id, told.events.len()), (5, 1));
+    let response = next(&mut stream).await;
+    assert_eq!((response.watch_id, response.events.len()), (5, 1));
 }
 
 async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers) {
@@ -66,14 +67,12 @@ async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers)
         put(&client, key, vec![7; 500_000]).await;
     }
     // A single revision with more than two megabytes of events, including the previous pairs.
-    let last = {
-        let delete = DeleteRangeRequest { key: "a".into(), range_end: "f".into(), prev_kv: false };
-        let deleted: DeleteRangeResponse =
-            client.call("etcdserverpb.KV/DeleteRange", &delete).await.expect("the call succeeds");
-        deleted.header.expect("the field is set").revision
-    };
+    let delete = DeleteRangeRequest { key: "a".into(), range_end: "f".into(), prev_kv: false };
+    let deleted: DeleteRangeResponse =
+        client.call("etcdserverpb.KV/DeleteRange", &delete).await.expect("the call succeeds");
+    let last = deleted.header.expect("the field is set").revision;
     let mut stream = client.open("etcdserverpb.Watch/Watch").await;
-    let all = WatchCreateRequest {
+    let watch_all = WatchCreateRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
         start_revision: 2,
@@ -81,15 +80,16 @@ async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers)
         fragment: true,
         ..WatchCreateRequest::default()
     };
-    create(&mut stream, all.clone());
+    create(&mut stream, watch_all.clone());
     assert!(next(&mut stream).await.created);
-    let (mut events, mut in_parts) = (Vec::new(), 0);
+    let mut events = Vec::new();
+    let mut fragments = 0;
     while events.len() < 10 {
-        let told = next(&mut stream).await;
-        in_parts += usize::from(told.fragment);
-        events.extend(told.events);
+        let response = next(&mut stream).await;
+        fragments += usize::from(response.fragment);
+        events.extend(response.events);
     }
-    assert_eq!(in_parts, 1);
+    assert_eq!(fragments, 1);
     let revision = |event: &Event| event.kv.as_ref().expect("the field is set").mod_revision;
     assert!(events.iter().map(revision).eq((2..7).chain([last; 5])));
     let compaction = CompactionRequest { revision: last, physical: false };
@@ -97,19 +97,24 @@ async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers)
         .call::<CompactionResponse>("etcdserverpb.KV/Compact", &compaction)
         .await
         .expect("the call succeeds");
-    create(&mut stream, all);
+    create(&mut stream, watch_all);
     assert!(next(&mut stream).await.created);
-    let ended = next(&mut stream).await;
-    assert_eq!((ended.watch_id, ended.canceled, ended.compact_revision), (1, true, last));
+    let cancellation = next(&mut stream).await;
+    assert_eq!(
+        (cancellation.watch_id, cancellation.canceled, cancellation.compact_revision),
+        (1, true, last)
+    );
 }
 
 async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    let (client, dice) = (servers.etcd(1).await, &servers.world.dice);
+    let client = servers.etcd(1).await;
+    let dice = &servers.world.dice;
     // On the same connection, unread events would hold up the responses to the puts.
-    let watching = servers.etcd(1).await;
-    let mut stream = watching.open("etcdserverpb.Watch/Watch").await;
-    let (mut last, mut starts) = (put(&client, "k", vec![0]).await, BTreeMap::new());
+    let watch_client = servers.etcd(1).await;
+    let mut stream = watch_client.open("etcdserverpb.Watch/Watch").await;
+    let mut last = put(&client, "k", vec![0]).await;
+    let mut starts = BTreeMap::new();
     for id in 1..=200 {
         // Some start now, some in the past, and some in the future.
         let start_revision = dice.pick(&[0, 0, last, last + 1, last + 2]);
@@ -126,10 +131,12 @@ async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Se
         }
     }
     // The next revision of each open watch.
-    let (mut open, mut end) = (BTreeMap::new(), None);
+    let mut open = BTreeMap::new();
+    let mut end = None;
     while end.is_none() || open.values().any(|next| Some(*next - 1) < end) {
         let response = next(&mut stream).await;
-        let (id, now) = (response.watch_id, response.header.expect("the field is set").revision);
+        let id = response.watch_id;
+        let now = response.header.expect("the field is set").revision;
         if response.created {
             open.insert(id, if starts[&id] == 0 { now + 1 } else { starts[&id] });
         }
