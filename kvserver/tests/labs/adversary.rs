@@ -21,27 +21,20 @@ pub(crate) fn single_server(seed: u64) -> Run {
     simulate_lone(seed, Setup::new(NAME, 1), async move |lone| {
         let milestones = vec![Action::Invoke, Action::Return, Action::Executed, Action::PutRecvd];
         let repeats = seed.is_multiple_of(2);
-        let adversary = Adversary::new(
-            &lone.sim,
-            Target { groups: vec![vec![SERVER]], milestones, election: None, restart: None, repeats },
-        );
+        let target =
+            Target { groups: vec![vec![SERVER]], milestones, election: None, restart: None, repeats };
+        let adversary = Adversary::new(&lone.sim, target);
         let mut conduct = Conduct::new(Limits { waiting: usize::MAX, no_quorum: Duration::from_secs(600) });
         adversary.monitor(Box::new(move |record| conduct.observe(record)));
-        let clients = Clients::new(
-            &lone.sim,
-            &adversary,
-            Dice::new(seed, NAME),
-            &lone.unanswered,
-            repeats,
-            &Rc::default(),
-        );
+        let dice = Dice::new(seed, NAME);
+        let clients = Clients::new(&lone.sim, &adversary, dice, &lone.unanswered, repeats, &Rc::default());
         adversary.supervise(Box::pin(attack_single_server(lone, adversary.clone(), clients))).await
     })
 }
 
 async fn attack_single_server(lone: LoneWorld, adversary: Adversary, clients: Clients) -> ScenarioResult {
     for _ in 0..16 {
-        let work = clients.start(&[SERVER], true);
+        let workload = clients.start(&[SERVER], true);
         adversary.attack();
         for _ in 0..4 {
             adversary.after(SERVER.into(), Action::Executed, clients.dice.draw(1..=20), 1_000).await;
@@ -51,7 +44,7 @@ async fn attack_single_server(lone: LoneWorld, adversary: Adversary, clients: Cl
             lone.serve();
         }
         adversary.heal();
-        work.finish(clients::SETTLE_MS).await?;
+        workload.finish(clients::SETTLE_MS).await?;
     }
     Ok(())
 }

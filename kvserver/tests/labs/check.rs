@@ -4,28 +4,35 @@ use kvclient::KvError;
 use kvclient::protocol::{KvOutcome, Refusal, Response};
 use scenario::{Expectation, ScenarioResult, unmet};
 
+/// The source of the requirements that are not in the paper.
+pub(crate) const DESIGN: &str = "the course's design";
+
+/// Returns an unmet expectation of the course's design, for which no record is evidence.
+pub(crate) fn unmet_design(actual: impl Into<String>, expected: impl Into<String>) -> Expectation {
+    unmet(DESIGN, actual, expected, Vec::new())
+}
+
 /// Returns the result of an operation that was expected to succeed.
-pub fn ok<T>(what: &str, result: Result<T, KvError>) -> Result<T, Expectation> {
-    result.map_err(|why| {
-        unmet(
-            "the course's design",
-            format!("`{what}` failed: {why}."),
+pub fn ok<T>(operation: &str, result: Result<T, KvError>) -> Result<T, Expectation> {
+    result.map_err(|error| {
+        unmet_design(
+            format!("`{operation}` failed: {error}."),
             "It should have succeeded: a quorum of servers was available, and the client had enough time.",
-            Vec::new(),
         )
     })
 }
 
 /// Checks the value that a get returned.
-pub(crate) fn check_value(what: &str, got: &str, wanted: &str) -> ScenarioResult {
-    if got == wanted {
+pub(crate) fn check_value(operation: &str, actual: &str, expected: &str) -> ScenarioResult {
+    if actual == expected {
         return Ok(());
     }
-    Err(unmet(
-        "the course's design",
-        format!("`{what}` returned {}.", quote_truncated(got)),
-        format!("It should have returned {}; nothing else has been written since.", quote_truncated(wanted)),
-        Vec::new(),
+    Err(unmet_design(
+        format!("`{operation}` returned {}.", quote_truncated(actual)),
+        format!(
+            "It should have returned {}; nothing else has been written since.",
+            quote_truncated(expected)
+        ),
     )
     .losing_data())
 }
@@ -38,13 +45,13 @@ pub(crate) fn describe(response: Option<&Response>) -> String {
             format!("executed and returned {}", quote_truncated(value))
         }
         Some(Response::Done(outcome)) => format!("executed with the outcome {outcome}"),
-        Some(Response::Refused { why, taken }) => {
-            let why = match why {
+        Some(Response::Refused { why: reason, taken }) => {
+            let reason = match reason {
                 Refusal::NoQuorum => "because there is no quorum",
                 Refusal::Busy => "because too many requests are waiting",
                 Refusal::NotCoordinator => "by a server that is not the coordinator",
             };
-            format!("refused {why}{}", if *taken { ", but may still be executed" } else { "" })
+            format!("refused {reason}{}", if *taken { ", but may still be executed" } else { "" })
         }
     }
 }
@@ -52,10 +59,10 @@ pub(crate) fn describe(response: Option<&Response>) -> String {
 /// Quotes a value. A long value is truncated at the front, because its end was written last.
 fn quote_truncated(value: &str) -> String {
     const MAX_CHARS: usize = 60;
-    let begin = value.char_indices().rev().nth(MAX_CHARS).map_or(0, |(at, _)| at);
-    if begin == 0 {
+    let start = value.char_indices().rev().nth(MAX_CHARS).map_or(0, |(offset, _)| offset);
+    if start == 0 {
         format!("{value:?}")
     } else {
-        format!("… {:?} ({} bytes)", &value[begin..], value.len())
+        format!("… {:?} ({} bytes)", &value[start..], value.len())
     }
 }

@@ -41,8 +41,8 @@ impl Cluster {
     /// Starts all servers.
     pub(crate) fn start(sim: Sim, setup: Setup, counts: Counts) -> Self {
         let helper = sim.start(Node::Client(0));
-        let (setup, running, clients) = (Rc::new(setup), Rc::default(), Rc::default());
-        let cluster = Cluster { sim, setup, running, clients, helper, counts };
+        let setup = Rc::new(setup);
+        let cluster = Cluster { sim, setup, running: Rc::default(), clients: Rc::default(), helper, counts };
         cluster.all().into_iter().for_each(|server| cluster.start_server(server));
         cluster
     }
@@ -61,7 +61,8 @@ impl Cluster {
             raft: raft_end(to),
             kv: connect(&self.sim, &host, to),
         });
-        let (config, limits) = (self.setup.config(), self.setup.limits);
+        let config = self.setup.config();
+        let limits = self.setup.limits;
         let peers = peers.collect();
         let start = || KvServer::start(host.clone(), me, peers, config, limits);
         let server = self.sim.on_sync(me.into(), start);
@@ -77,6 +78,17 @@ impl Cluster {
         self.running.borrow_mut().remove(&server);
     }
 
+    /// Crashes all servers, and then restarts them.
+    pub(crate) fn restart_all(&self) {
+        self.all().into_iter().for_each(|server| self.crash(server));
+        self.all().into_iter().for_each(|server| self.start_server(server));
+    }
+
+    /// Returns a server's commit index; 0 if it is down.
+    pub(crate) fn commit_index(&self, server: Server) -> u64 {
+        self.server(server).map_or(0, |server| server.raft().state().commit_index)
+    }
+
     /// Returns a server if it is running.
     pub(crate) fn server(&self, server: Server) -> Option<KvServer> {
         self.running.borrow().get(&server).filter(|_| self.sim.is_up(server.into())).cloned()
@@ -86,8 +98,8 @@ impl Cluster {
         self.setup.all()
     }
 
-    pub fn others(&self, but: &[Server]) -> Vec<Server> {
-        self.all().into_iter().filter(|server| !but.contains(server)).collect()
+    pub fn others(&self, excluded: &[Server]) -> Vec<Server> {
+        self.all().into_iter().filter(|server| !excluded.contains(server)).collect()
     }
 
     /// Disconnects a server from all other servers. Clients can still reach it.
@@ -110,38 +122,38 @@ impl Cluster {
     // ---- Coordinators --------------------------------------------------------------------------------
 
     /// Returns the coordinator among these servers; if there are several, the one with the highest term.
-    pub(crate) fn coordinator_among(&self, among: &[Server]) -> Option<Server> {
-        let leads = |server: &Server| {
+    pub(crate) fn coordinator_among(&self, candidates: &[Server]) -> Option<Server> {
+        let as_leader = |server: &Server| {
             let state = self.server(*server)?.raft().state();
             (state.role == Role::Leader).then_some((state.term, *server))
         };
-        among.iter().filter_map(leads).max().map(|(_, server)| server)
+        candidates.iter().filter_map(as_leader).max().map(|(_, server)| server)
     }
 
     /// Returns the coordinator if all these servers agree on it.
-    fn agreed_coordinator(&self, among: &[Server]) -> Option<Server> {
-        let coordinator = self.coordinator_among(among)?;
+    fn agreed_coordinator(&self, candidates: &[Server]) -> Option<Server> {
+        let coordinator = self.coordinator_among(candidates)?;
         let term = self.server(coordinator)?.raft().state().term;
         let knows = |server: &Server| {
             let state = self.server(*server).map(|server| server.raft().state());
             state.is_some_and(|state| state.term == term && state.leader_id == Some(coordinator))
         };
-        among.iter().all(knows).then_some(coordinator)
+        candidates.iter().all(knows).then_some(coordinator)
     }
 
     /// Waits until these servers agree on one of them as the coordinator.
-    pub async fn await_coordinator(&self, among: &[Server]) -> Result<Server, Expectation> {
+    pub async fn await_coordinator(&self, candidates: &[Server]) -> Result<Server, Expectation> {
         for _ in 0..5_000 / POLL_MS {
-            if let Some(coordinator) = self.agreed_coordinator(among) {
+            if let Some(coordinator) = self.agreed_coordinator(candidates) {
                 return Ok(coordinator);
             }
             self.sleep_ms(POLL_MS).await;
         }
         Err(unmet(
             "§5.2",
-            format!("{} did not agree on a coordinator among themselves within 5 s.", list(among)),
+            format!("{} did not agree on a coordinator among themselves within 5 s.", list(candidates)),
             "They can reach each other and form a quorum, so they should elect one.",
-            self.witnesses(among),
+            self.witnesses(candidates),
         ))
     }
 
@@ -169,17 +181,18 @@ impl Cluster {
     /// records that the system is ready.
     pub async fn await_ready(&self) -> ScenarioResult {
         let recorder = self.sim.controller();
-        let mut told = BTreeSet::new();
+        let mut ready = BTreeSet::new();
         let end = self.sim.now() + Duration::from_secs(10);
         while self.sim.now() < end {
             for from in self.all() {
                 let Some((status, cause)) = self.status(from).await else { continue };
-                if status.ready() && told.insert(from) {
-                    let (joined, coord_term) = (status.joined, status.coord_term);
+                if status.ready() && ready.insert(from) {
+                    let joined = status.joined;
+                    let coord_term = status.coord_term;
                     recorder.record(Event::Told { from, joined, coord_term }, None, cause);
                 }
             }
-            if told.len() == self.all().len() {
+            if ready.len() == self.all().len() {
                 recorder.record(Event::SystemReady {}, None, None);
                 return Ok(());
             }
@@ -193,9 +206,9 @@ impl Cluster {
         ))
     }
 
-    async fn status(&self, of: Server) -> Option<(Status, Option<Stamp>)> {
+    async fn status(&self, server: Server) -> Option<(Status, Option<Stamp>)> {
         let recorder = self.sim.controller();
-        let wire = self.sim.wire(Node::Run, of.into(), SERVICE, |_, _| None);
+        let wire = self.sim.wire(Node::Run, server.into(), SERVICE, |_, _| None);
         let last = recorder.last();
         let end: kvclient::protocol::KvEnd =
             End::over_wire(Node::Run, Rc::new(move || recorder.last()), wire);
@@ -213,8 +226,8 @@ impl Cluster {
     /// Forwards a request on behalf of a server that the test simulates.
     pub(crate) async fn forward_as(&self, from: Server, to: Server, request: &Request) -> Option<Response> {
         let host = self.sim.start(from.into());
-        let until = host.now() + Duration::from_millis(5_000);
-        Remote::new(host.clone(), to, connect(&self.sim, &host, to)).forward(request, until).await
+        let deadline = host.now() + Duration::from_millis(5_000);
+        Remote::new(host.clone(), to, connect(&self.sim, &host, to)).forward(request, deadline).await
     }
 
     // ---- Clients -------------------------------------------------------------------------------------
@@ -228,8 +241,8 @@ impl Cluster {
         self.clients.set(self.clients.get() + 1);
         let host = self.sim.start(Node::Client(self.clients.get()));
         let mut servers = self.all();
-        let at = servers.iter().position(|server| *server == first).unwrap_or(0);
-        servers.rotate_left(at);
+        let position = servers.iter().position(|server| *server == first).unwrap_or(0);
+        servers.rotate_left(position);
         Client::start(&self.sim, host, servers, patience)
     }
 
@@ -239,7 +252,17 @@ impl Cluster {
         let client_id = self.clients.get();
         let host = self.sim.start(Node::Client(client_id));
         host.recorder().record(Event::KvslibStart { client_id }, None, None);
-        RawClient { cluster: self.clone(), host, client_id, last: Cell::new(0) }
+        RawClient { cluster: self.clone(), host, client_id, last_op_id: Cell::new(0) }
+    }
+
+    /// Sends an operation once from a new client, which waits up to `within_ms` and records the outcome.
+    pub(crate) async fn send_once(&self, to: Server, call: KvCall, within_ms: u64) -> Option<Response> {
+        let client = self.raw_client();
+        let request = client.invoke(call);
+        let response = client.send(&request, to, within_ms).await;
+        client.complete(&request, &response);
+        client.stop();
+        response
     }
 
     pub(crate) async fn sleep_ms(&self, ms: u64) {
@@ -252,14 +275,14 @@ pub(crate) struct RawClient {
     cluster: Cluster,
     host: Rc<dyn Host>,
     client_id: u32,
-    last: Cell<u64>,
+    last_op_id: Cell<u64>,
 }
 
 impl RawClient {
     /// Starts an operation and records its invocation.
     pub(crate) fn invoke(&self, call: KvCall) -> Request {
-        self.last.set(self.last.get() + 1);
-        let op = Op { client_id: self.client_id, op_id: self.last.get() };
+        self.last_op_id.set(self.last_op_id.get() + 1);
+        let op = Op { client_id: self.client_id, op_id: self.last_op_id.get() };
         self.host.recorder().record(Event::Invoke { op, call: Box::new(call.clone()) }, None, None);
         Request { op, call }
     }
@@ -267,8 +290,8 @@ impl RawClient {
     /// Sends a request once to one server and waits up to `within_ms` for the response.
     pub(crate) async fn send(&self, request: &Request, to: Server, within_ms: u64) -> Option<Response> {
         let end = connect(&self.cluster.sim, &self.host, to);
-        let until = self.host.now() + Duration::from_millis(within_ms);
-        Remote::new(self.host.clone(), to, end).request(request, until).await
+        let deadline = self.host.now() + Duration::from_millis(within_ms);
+        Remote::new(self.host.clone(), to, end).request(request, deadline).await
     }
 
     /// Completes an operation and records its outcome.

@@ -29,59 +29,60 @@ pub(crate) const ALL: &[Fault] =
 impl Cluster {
     /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally heals them all.
     pub(crate) async fn inject_faults(&self, faults: &[Fault], rounds: u32) {
-        let mut chance = self.sim.stream("faults");
+        let mut rng = self.sim.stream("faults");
         for _ in 0..rounds {
-            let fault = faults[chance.draw(0..=faults.len() as u64 - 1) as usize];
-            self.inject(fault, &mut chance);
-            self.sleep_ms(chance.draw(300..=1_300)).await;
-            if chance.chance(500) {
+            let fault = faults[rng.draw(0..=faults.len() as u64 - 1) as usize];
+            self.inject(fault, &mut rng);
+            self.sleep_ms(rng.draw(300..=1_300)).await;
+            if rng.chance(500) {
                 // In half of the rounds the faults are healed here. In the rest, the next fault is added on top of
                 // them.
                 self.heal_all();
-                self.sleep_ms(chance.draw(0..=300)).await;
+                self.sleep_ms(rng.draw(0..=300)).await;
             }
         }
         self.heal_all();
     }
 
-    fn inject(&self, fault: Fault, chance: &mut Stream) {
-        let mut all = self.all();
-        chance.shuffle(&mut all);
-        let half = all.len() / 2;
+    fn inject(&self, fault: Fault, rng: &mut Stream) {
+        let mut servers = self.all();
+        rng.shuffle(&mut servers);
+        let half = servers.len() / 2;
         match fault {
             Fault::Partition => {
-                let (left, right) = all.split_at(chance.draw(1..=half as u64) as usize);
-                self.sim.partition(&all, &[left, right]);
+                let (left, right) = servers.split_at(rng.draw(1..=half as u64) as usize);
+                self.sim.partition(&servers, &[left, right]);
             }
             Fault::OneWay => {
-                let deaf = chance.chance(500);
-                for other in &all[1..] {
-                    let (from, to) = if deaf { (*other, all[0]) } else { (all[0], *other) };
+                let blocks_incoming = rng.chance(500);
+                for other in &servers[1..] {
+                    let (from, to) =
+                        if blocks_incoming { (*other, servers[0]) } else { (servers[0], *other) };
                     self.sim.cut(from, to);
                 }
             }
             Fault::Bridge => {
-                let (left, right) = all[1..].split_at(half);
-                let left: Vec<Server> = [&all[..1], left].concat();
-                let right: Vec<Server> = [&all[..1], right].concat();
-                self.sim.partition(&all, &[&left, &right]);
+                let (left, right) = servers[1..].split_at(half);
+                let left: Vec<Server> = [&servers[..1], left].concat();
+                let right: Vec<Server> = [&servers[..1], right].concat();
+                self.sim.partition(&servers, &[&left, &right]);
             }
             Fault::Crash => {
-                for server in &all[..chance.draw(1..=half as u64) as usize] {
+                for server in &servers[..rng.draw(1..=half as u64) as usize] {
                     if self.sim.is_up((*server).into()) {
                         self.crash(*server);
-                        self.start_server_later(*server, chance.draw(50..=700));
+                        self.start_server_later(*server, rng.draw(50..=700));
                     }
                 }
             }
             Fault::Pause => {
-                if let Some(coordinator) = self.coordinator_among(&all) {
+                if let Some(coordinator) = self.coordinator_among(&servers) {
                     self.sim.pause(coordinator);
                 }
             }
             Fault::Slow => {
-                for other in &all[1..] {
-                    for (from, to) in [(all[0], *other), (*other, all[0])] {
+                for other in &servers[1..] {
+                    for (from, to) in [(servers[0], *other), (*other, servers[0])] {
                         let ms = 1_000_000;
                         self.sim.link(Node::Server(from), Node::Server(to), |link| {
                             link.delay_ns = 20 * ms..=150 * ms;

@@ -20,10 +20,10 @@ where
 fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>) -> Run {
     let setting = setup.setting(seed, Durability::Real, &[]);
     let counts = Counts::default();
-    let counting = counts.clone();
+    let observer = counts.clone();
     scenario::judged(
         setting,
-        move |record| counting.count(record),
+        move |record| observer.count(record),
         move |sim| main(Cluster::start(sim, setup, counts)),
     )
 }

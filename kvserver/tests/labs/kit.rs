@@ -22,10 +22,10 @@ fn refusals() -> Result<(), String> {
     let run = simulate(1, Setup::new("kit_refusals", 3), async |cluster| {
         let mut client = cluster.client(Server(1));
         client.put("k", "small").await.expect("all servers are running");
-        let began = cluster.sim.now();
+        let start = cluster.sim.now();
         let too_large = client.put("k", &"x".repeat(MAX_OPERATION_BYTES)).await;
         assert!(matches!(too_large, Err(KvError::TooLarge(_))), "{too_large:?}");
-        assert_eq!(cluster.sim.now(), began, "the client should detect this without asking a server");
+        assert_eq!(cluster.sim.now(), start, "the client should detect this without asking a server");
 
         let request = |value: &str| {
             let call = KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
@@ -47,8 +47,8 @@ fn refusals() -> Result<(), String> {
 async fn send_raw(cluster: &Cluster, client: u32, rpc: KvRpcRequest) -> Option<ErrorKind> {
     let host = cluster.sim.start(Node::Client(client));
     let end = connect(&cluster.sim, &host, Server(1));
-    let soon = host.now() + std::time::Duration::from_millis(100);
-    match kvclient::remote::until(&*host, soon, end.call_stamped(None, rpc)).await {
+    let deadline = host.now() + std::time::Duration::from_millis(100);
+    match kvclient::remote::until(&*host, deadline, end.call_stamped(None, rpc)).await {
         Some(Err(RpcError::Server(error))) => Some(error.kind),
         _ => None,
     }

@@ -4,7 +4,7 @@
 mod retries;
 
 use crate::adversary;
-use crate::check::{check_value, describe, ok};
+use crate::check::{check_value, describe, ok, unmet_design};
 use crate::client::{Client, connect};
 use crate::harness::simulate_lone;
 use crate::lone::{LoneWorld, SERVER};
@@ -38,18 +38,18 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The server executes a write, but its reply is lost. The retry must get the same result without being \
              executed again.", true, lost_reply),
         scenario("lab1_05_duplicate_requests", 10, &["K5", "K6"],
-            "Half of the requests arrive twice. Every operation must take effect only once.", true, repeated),
+            "Half of the requests arrive twice. Every operation must take effect only once.", true, duplicate_requests),
         scenario("lab1_06_late_duplicates", 10, &["K5", "K6"],
             "Duplicates of requests arrive after their client has moved on to its next operation. They must \
-             have no effect.", true, late),
+             have no effect.", true, late_duplicates),
         scenario("lab1_07_unknown_outcome", 10, &["K1", "K2"],
             "The server stops responding, temporarily or permanently. The client retries, and reports an unknown \
-             outcome if the operation may have been executed.", true, unknown),
+             outcome if the operation may have been executed.", true, unknown_outcome),
         scenario("lab1_08_memory", 10, &[],
             "After serving 100,000 clients, the server stores at most 200 bytes per client.", false, memory),
         scenario("lab1_09_retry_after_other_write", 5, &["K5", "K6", "K7"],
             "A failed compare-and-swap, a delete and a put are retried after another client has written. None of \
-             them may be executed twice.", true, retries::others_write),
+             them may be executed twice.", true, retries::retry_after_other_write),
         scenario("lab1_10_server_refuses", 5, &["K1", "K2"],
             "The server refuses every request immediately. The client pauses between retries, and eventually \
              reports that the operation did not take effect.", true, retries::refused),
@@ -88,14 +88,12 @@ async fn check_empty_values(lone: &LoneWorld, client: &mut Client) -> ScenarioRe
     ok("put the empty value", client.put(KEY, "").await)?;
     let after = lone.server.bytes();
     if after + KEY.len() / 2 > before {
-        return Err(unmet(
-            "the course's design",
+        return Err(unmet_design(
             format!(
                 "After `put {KEY} \"\"` the server's state is {after} bytes; before, with a value for that key, it \
                  was {before}."
             ),
             "A key with an empty value should not be stored. Otherwise deleted keys use memory forever.",
-            Vec::new(),
         ));
     }
     Ok(())
@@ -103,28 +101,36 @@ async fn check_empty_values(lone: &LoneWorld, client: &mut Client) -> ScenarioRe
 
 fn many_clients(seed: u64) -> Run {
     simulate_lone(seed, Setup::new("lab1_02_many_clients", 1), async |lone| {
-        let work = Workload::start_lone(&lone, 10, Mix::default());
+        let workload = Workload::start_lone(&lone, 10, Mix::default());
         lone.sleep_ms(1_000).await;
-        work.finish(2_000).await
+        workload.finish(2_000).await
     })
 }
 
 fn unreliable(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new("lab1_03_unreliable", 1) };
     simulate_lone(seed, setup, async |lone| {
-        let work = Workload::start_lone(&lone, 5, Mix { keys: 2, appends: 900, ..Mix::default() });
+        let workload = Workload::start_lone(&lone, 5, Mix { keys: 2, appends: 900, ..Mix::default() });
         lone.sleep_ms(4_000).await;
-        work.finish(20_000).await?;
-        if work.done() < 20 {
-            return Err(unmet(
-                "the course's design",
-                format!("Five clients completed {} operations in 4 s.", work.done()),
+        workload.finish(20_000).await?;
+        if workload.completed() < 20 {
+            return Err(unmet_design(
+                format!("Five clients completed {} operations in 4 s.", workload.completed()),
                 "They should complete at least 20, even though 10% of requests and 10% of replies are lost.",
-                Vec::new(),
             ));
         }
         Ok(())
     })
+}
+
+/// Runs an operation. All replies are lost during its first 700 ms.
+async fn with_lost_replies<T>(lone: &LoneWorld, operation: impl Future<Output = T>) -> T {
+    lone.update_links(|link| link.lose_replies = 1_000);
+    let heal = async {
+        lone.sleep_ms(700).await;
+        lone.update_links(|link| link.lose_replies = 0);
+    };
+    join(operation, heal).await.0
 }
 
 fn lost_reply(seed: u64) -> Run {
@@ -132,23 +138,11 @@ fn lost_reply(seed: u64) -> Run {
         let mut client = lone.client(Patience::default());
         ok("append a x", client.append("a", "x").await)?;
         for round in 0..5 {
-            lone.update_links(|link| link.lose_replies = 1_000);
-            let sim = lone.clone();
-            let healing = async move {
-                sim.sleep_ms(700).await;
-                sim.update_links(|link| link.lose_replies = 0);
-            };
-            let (result, ()) = join(client.append("a", &format!("{round}")), healing).await;
+            let result = with_lost_replies(&lone, client.append("a", &round.to_string())).await;
             ok("append a", result)?;
         }
         check_value("get a", &ok("get a", client.get("a").await)?, "x01234")?;
-        lone.update_links(|link| link.lose_replies = 1_000);
-        let sim = lone.clone();
-        let healing = async move {
-            sim.sleep_ms(700).await;
-            sim.update_links(|link| link.lose_replies = 0);
-        };
-        let (swapped, ()) = join(client.cas("a", "x01234", "y"), healing).await;
+        let swapped = with_lost_replies(&lone, client.cas("a", "x01234", "y")).await;
         // The swap was executed, but the reply was lost. The retry must get the same result, even though the key now
         // has a different value (K5).
         ok("cas a x01234 y", swapped)?;
@@ -158,29 +152,23 @@ fn lost_reply(seed: u64) -> Run {
     })
 }
 
-fn repeated(seed: u64) -> Run {
+fn duplicate_requests(seed: u64) -> Run {
     let setup =
         Setup { link: Link::unreliable().duplicating(500), ..Setup::new("lab1_05_duplicate_requests", 1) };
     simulate_lone(seed, setup, async |lone| {
-        let work = Workload::start_lone(
-            &lone,
-            3,
-            Mix { keys: 1, gets: 300, appends: 1_000, swaps: 0, pause_ms: 10, bytes: 0 },
-        );
+        let mix = Mix { keys: 1, gets: 300, appends: 1_000, swaps: 0, pause_ms: 10, bytes: 0 };
+        let workload = Workload::start_lone(&lone, 3, mix);
         lone.sleep_ms(2_000).await;
-        work.finish(20_000).await
+        workload.finish(20_000).await
     })
 }
 
-fn late(seed: u64) -> Run {
+fn late_duplicates(seed: u64) -> Run {
     let setup =
         Setup { link: Link::reordering().duplicating(300), ..Setup::new("lab1_06_late_duplicates", 1) };
     simulate_lone(seed, setup, async |lone| {
-        let work = Workload::start_lone(
-            &lone,
-            4,
-            Mix { keys: 2, gets: 300, appends: 700, swaps: 0, pause_ms: 5, bytes: 0 },
-        );
+        let mix = Mix { keys: 2, gets: 300, appends: 700, swaps: 0, pause_ms: 5, bytes: 0 };
+        let workload = Workload::start_lone(&lone, 4, mix);
         // Requests are slow and replies are fast, so a duplicate often arrives after the client's next operation.
         lone.update_links(|link| link.late_replies = (0, 0..=0));
         lone.update_request_links(|link| {
@@ -189,11 +177,11 @@ fn late(seed: u64) -> Run {
         });
         lone.sleep_ms(8_000).await;
         lone.update_links(|link| *link = Link::reliable());
-        work.finish(20_000).await
+        workload.finish(20_000).await
     })
 }
 
-fn unknown(seed: u64) -> Run {
+fn unknown_outcome(seed: u64) -> Run {
     simulate_lone(seed, Setup::new("lab1_07_unknown_outcome", 1), async |lone| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = lone.client(patience);
@@ -201,25 +189,21 @@ fn unknown(seed: u64) -> Run {
         lone.update_links(|link| link.cut = true);
         let before = lone.sim.now();
         let result = client.put("a", "2").await;
-        let waited = (lone.sim.now() - before).as_millis();
+        let elapsed_ms = (lone.sim.now() - before).as_millis();
         if !matches!(result, Err(KvError::Unknown { .. })) {
-            let said = result.as_ref().map_or_else(ToString::to_string, |()| "success".to_owned());
-            let wrong = unmet(
-                "the course's design",
-                format!("The server was unreachable, but the result of the client's put was: {said}."),
+            let actual = result.as_ref().map_or_else(ToString::to_string, |()| "success".to_owned());
+            let failure = unmet_design(
+                format!("The server was unreachable, but the result of the client's put was: {actual}."),
                 "The client should report an unknown outcome, because once a request has been sent, the server may \
                  have executed it.",
-                Vec::new(),
             );
             // Only an acknowledged write can be lost.
-            return Err(if result.is_ok() { wrong.losing_data() } else { wrong });
+            return Err(if result.is_ok() { failure.losing_data() } else { failure });
         }
-        if !(5_000..=6_000).contains(&waited) {
-            return Err(unmet(
-                "the course's design",
-                format!("The client gave up on its put after {waited} ms."),
+        if !(5_000..=6_000).contains(&elapsed_ms) {
+            return Err(unmet_design(
+                format!("The client gave up on its put after {elapsed_ms} ms."),
                 "It should keep retrying until `patience.operation` (5,000 ms) has elapsed, but not much longer.",
-                Vec::new(),
             ));
         }
         lone.update_links(|link| link.cut = false);
@@ -242,20 +226,17 @@ async fn one_lost_reply(lone: &LoneWorld) -> ScenarioResult {
     let mut client = lone.client(Patience::default());
     ok("get a", client.get("a").await)?;
     lone.update_links(drop_replies);
-    let sim = lone.clone();
-    let healing = async move {
-        sim.sleep_ms(1_000).await;
-        sim.update_links(|link| *link = Link::reliable());
+    let heal = async {
+        lone.sleep_ms(1_000).await;
+        lone.update_links(|link| *link = Link::reliable());
     };
-    let (result, ()) = join(client.put("a", "3"), healing).await;
+    let (result, ()) = join(client.put("a", "3"), heal).await;
     if result.is_err() {
-        return Err(unmet(
-            "the course's design",
+        return Err(unmet_design(
             "The reply to a put was lost. The client gave up after 60 s, even though the network recovered after 1 \
              s.",
             "It should have retried after 4 s: `patience.attempt` limits the wait for a single reply, while \
              `patience.operation` limits the whole operation.",
-            Vec::new(),
         ));
     }
     client.stop();
@@ -264,8 +245,8 @@ async fn one_lost_reply(lone: &LoneWorld) -> ScenarioResult {
 
 /// The client has time for only one attempt, and its reply is lost. Rule K6 checks the result: the put was executed.
 async fn lost_reply_of_the_only_attempt(lone: &LoneWorld) -> ScenarioResult {
-    let brief = Patience { operation: Duration::from_secs(1), ..Patience::default() };
-    let mut client = lone.client(brief);
+    let patience = Patience { operation: Duration::from_secs(1), ..Patience::default() };
+    let mut client = lone.client(patience);
     ok("get a", client.get("a").await)?;
     lone.update_links(drop_replies);
     // Any result except "failed" is correct.
@@ -283,14 +264,14 @@ async fn lost_reply_then_refusals(lone: &LoneWorld) -> ScenarioResult {
     let first = lone.ignore_first_then_refuse();
     let result = client.put("a", "4").await;
     if !matches!(result, Err(KvError::Unknown { .. })) {
-        let wrong = unmet(
+        let failure = unmet(
             "the course's design",
             "The first attempt at a put got no response, and the retries were refused. The client did not report an \
              unknown outcome.",
             "It should have, because the first attempt may have been executed.",
             first.get().map(|at| Witness { at, note: "never answered".to_owned() }).into_iter().collect(),
         );
-        return Err(if result.is_ok() { wrong.losing_data() } else { wrong });
+        return Err(if result.is_ok() { failure.losing_data() } else { failure });
     }
     client.stop();
     Ok(())
@@ -309,9 +290,9 @@ fn memory(seed: u64) -> Run {
         let host = lone.sim.start(Node::Client(1));
         let remote = Remote::new(host.clone(), SERVER, connect(&lone.sim, &host, SERVER));
         // Large values, so that a server that stores the result of each client's last get exceeds the limit.
-        let big = "x".repeat(1_000);
+        let padding = "x".repeat(1_000);
         for client_id in 1..=CLIENTS {
-            let value = format!("{big}{client_id}");
+            let value = format!("{padding}{client_id}");
             let steps = [
                 (KvCall::Put { key: "k".to_owned(), value: value.clone() }, KvOutcome::Done {}),
                 (KvCall::Get { key: "k".to_owned() }, KvOutcome::Value { value }),
@@ -324,28 +305,25 @@ fn memory(seed: u64) -> Run {
                 }
             }
         }
-        let each = lone.server.bytes() as u64 / u64::from(CLIENTS);
-        if each <= MAX_BYTES_PER_CLIENT {
+        let bytes_per_client = lone.server.bytes() as u64 / u64::from(CLIENTS);
+        if bytes_per_client <= MAX_BYTES_PER_CLIENT {
             return Ok(());
         }
-        Err(unmet(
-            "the course's design",
+        Err(unmet_design(
             format!(
-                "After serving {CLIENTS} clients, the server's state is {} bytes, or {each} per client.",
+                "After serving {CLIENTS} clients, the server's state is {} bytes, or {bytes_per_client} per client.",
                 lone.server.bytes()
             ),
             format!(
                 "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each client's last \
                  write, and do not store values in the session."
             ),
-            Vec::new(),
         ))
     })
 }
 
 fn unexpected_response(request: &Request, response: Option<Response>) -> Expectation {
-    unmet(
-        "the course's design",
+    unmet_design(
         format!(
             "The `{}` from client {} was {}.",
             request.call,
@@ -354,6 +332,5 @@ fn unexpected_response(request: &Request, response: Option<Response>) -> Expecta
         ),
         "It should succeed: each client puts its own value and then gets it, one client at a time, on a \
          reliable network.",
-        Vec::new(),
     )
 }

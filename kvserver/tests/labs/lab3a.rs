@@ -6,7 +6,7 @@ mod timeouts;
 mod waiting;
 
 use crate::adversary::replicated;
-use crate::check::{check_value, ok};
+use crate::check::{check_value, ok, unmet_design};
 use crate::cluster::Cluster;
 use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
@@ -33,18 +33,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_02_five_clients", 2, "the course's design", &["K4", "K5", "K6", "K7"],
             "Five clients run on a reliable network, each using a different server.", true, five_clients),
         scenario("lab3a_03_unreliable", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Requests, forwarded requests and replies are lost or delayed. Every operation takes effect \
-             exactly once.", true, unreliable),
+            "Requests, forwarded requests and replies are lost or delayed. Every operation takes effect exactly once.", true, unreliable),
         scenario("lab3a_04_one_key", 2, "the course's design", &["K4", "K5", "K6"],
             "Five clients append to and read a single key on a lossy network.", true, one_key),
         scenario("lab3a_05_client_switches_server", 3, "the course's design", &["K2", "K4", "K6"],
             "A client's server is cut off from the other servers, and reports that within 4 s. The client switches \
              to another server, and notices when the first one is back, even after a long or repeated outage.", true, waiting::unavailable),
         scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
-            "Servers in a minority partition never report success. They serve requests again within 3 s of \
-             reconnecting.", true, waiting::minority),
+            "Servers in a minority partition never report success. They serve requests again within 3 s of reconnecting.", true, waiting::minority),
         scenario("lab3a_07_request_waits_for_election", 2, "the course's design", &["K4"],
-            "A request arrives while there is no coordinator. It waits, and completes after the election.", true, waiting::single_shot),
+            "A request arrives while there is no coordinator. It waits, and completes after the election.", true, waiting::request_waits_for_election),
         scenario("lab3a_08_no_quorum", 2, "the course's design", &["K4"],
             "Without a quorum, a server refuses reads and writes within 4 s.", true, waiting::no_quorum),
         scenario("lab3a_09_partitions", 1, "the course's design", &["K4", "K5", "K6"],
@@ -56,15 +54,14 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              effect exactly once.", true, waiting::coordinator_changes),
         scenario("lab3a_12_no_forwarding_loops", 2, "the course's design", &["K3"],
             "A forwarded request reaches a server that is not the coordinator. The server refuses it \
-             instead of forwarding it again.", true, waiting::no_loops),
+             instead of forwarding it again.", true, waiting::no_forwarding_loops),
         scenario("lab3a_13_paused_coordinator", 3, "thesis §6.4", &["K4", "K6"],
             "A paused coordinator resumes after a new one has been elected. It still considers itself the \
              coordinator, but must not serve reads from its stale state.", true, paused_coordinator),
         scenario("lab3a_14_bounded_queue", 2, "the course's design", &["K3"],
             "Without a coordinator, a server queues requests up to its limit and immediately refuses the rest.", true, waiting::bounded_queue),
         scenario("lab3a_15_restart_catches_up", 2, "the course's design", &["S2", "K4"],
-            "A restarted server announces itself and is brought up to date within 60 ms, even if no client is \
-             writing.", true, joins),
+            "A restarted server announces itself and is brought up to date within 60 ms, even if no client is writing.", true, restart_catches_up),
         scenario("lab3a_16_speed", 2, "the course's design", &["K4"],
             "One client runs a thousand sequential operations through a server that is not the coordinator. The \
              average latency is at most 33 ms.", false, speed),
@@ -79,36 +76,36 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              linearizable, and every operation eventually completes.", true, everything),
         scenario("lab3a_21_pending_requests_taken_over", 2, "the course's design", &["K3", "K4", "K5"],
             "Requests are pending at a deposed coordinator, and at a server that forwarded them to a paused \
-             coordinator. The next coordinator completes them.", true, waiting::handed_on),
+             coordinator. The next coordinator completes them.", true, waiting::pending_requests_taken_over),
         scenario("lab3a_22_lost_forward_reply", 2, "the course's design", &["K6"],
             "A forwarded write is executed, but the reply to the forwarding server is lost. That server \
-             must not report that the write failed.", true, waiting::lost_answer),
+             must not report that the write failed.", true, waiting::lost_forward_reply),
         scenario("lab3a_23_no_flood", 2, "the course's design", &["K4"],
             "Idle servers exchange no key/value messages. During 10 s without a quorum, a client keeps retrying, \
              pausing between attempts, until it succeeds.", true, clients::no_flood),
         scenario("lab3a_24_unavailable_server_skipped", 2, "the course's design", &["K4"],
-            "A client skips a server that it knows is cut off, and sticks with one that responds.", true, clients::passed_over),
+            "A client skips a server that it knows is cut off, and sticks with one that responds.", true, clients::unavailable_server_skipped),
         scenario("lab3a_25_timeout_is_not_failure", 2, "the course's design", &["K4", "K6"],
             "Requests time out while a coordinator is losing its quorum. Any that might still take effect must not \
-             be reported as failed.", true, timeouts::out_of_time),
+             be reported as failed.", true, timeouts::timeout_is_not_failure),
         scenario("lab3a_26_overwritten_entries", 2, "§5.3", &["K4", "K5"],
             "A paused coordinator's log entries are overwritten by its successor. The old coordinator must not \
-             respond to its pending requests with the results of the new entries.", true, timeouts::same_index),
+             respond to its pending requests with the results of the new entries.", true, timeouts::overwritten_entries),
         scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
             "A server receives more requests than it can queue. Its clients retry, and do not treat it as cut off.", true, clients::busy),
         scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
             "Two clients read concurrently, and no other request follows. Both reads complete quickly, and so do a \
              read whose heartbeats are lost and a read while writes keep arriving.", true, clients::two_reads),
         scenario("lab3a_29_single_server", 1, "§5.3", &["K4", "K5"],
-            "A single-server cluster responds to clients immediately.", true, small_clusters::alone),
+            "A single-server cluster responds to clients immediately.", true, small_clusters::single_server),
         scenario("lab3a_30_server_starts_first", 1, "the course's design", &["K4"],
-            "A server that starts before the others waits for them without flooding them with calls.", true, small_clusters::waits_for_others),
+            "A server that starts before the others waits for them without flooding them with calls.", true, small_clusters::server_starts_first),
         scenario("lab3a_31_read_at_follower", 1, "thesis §6.4", &["K4"],
-            "A server that is not the leader receives a read request. It immediately returns the leader's ID.", true, small_clusters::read_anywhere),
+            "A server that is not the leader receives a read request. It immediately returns the leader's ID.", true, small_clusters::read_at_follower),
         scenario("lab3a_32_two_servers", 0, "the course's design", &["K4"],
             "A client can reach only one of two servers, and uses that one.", true, small_clusters::two_servers),
         scenario("lab3a_33_slow_network", 0, "the course's design", &["K4"],
-            "Messages take up to 15 ms. A forwarded request completes without being retried.", true, small_clusters::far_apart),
+            "Messages take up to 15 ms. A forwarded request completes without being retried.", true, small_clusters::slow_network),
         scenario("lab3a_34_adversary", 4, "§8", &["K2", "K3", "K4", "K5", "K6"],
             "An adversary injects faults right after events, and holds messages back. \
              Every result is true, every call returns, and no work keeps growing.", true,
@@ -139,10 +136,10 @@ fn basic(seed: u64) -> Run {
 fn five_clients(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_02_five_clients", 3), async |cluster| {
         cluster.await_ready().await?;
-        let work = Workload::start(&cluster, 5, Mix::default());
+        let workload = Workload::start(&cluster, 5, Mix::default());
         cluster.sleep_ms(1_500).await;
         // No messages are lost here, so an operation takes only a few message delays.
-        work.finish(1_000).await
+        workload.finish(1_000).await
     })
 }
 
@@ -168,17 +165,17 @@ async fn run_workload(
     calm_ms: u64,
 ) -> ScenarioResult {
     cluster.await_ready().await?;
-    let work = Workload::start(cluster, clients, mix);
+    let workload = Workload::start(cluster, clients, mix);
     cluster.inject_faults(faults, rounds).await;
     cluster.sleep_ms(calm_ms).await;
-    work.finish(SETTLE_MS).await
+    workload.finish(SETTLE_MS).await
 }
 
 fn paused_coordinator(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_13_paused_coordinator", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let old = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let old = cluster.await_coordinator(&servers).await?;
         let mut writer = cluster.client(cluster.others(&[old])[0]);
         ok("put a old", writer.put("a", "old").await)?;
         cluster.sim.pause(old);
@@ -190,13 +187,13 @@ fn paused_coordinator(seed: u64) -> Run {
         ok("put a new", writer.put("a", "new").await)?;
         let reader = cluster.raw_client();
         let get = reader.invoke(KvCall::Get { key: "a".to_owned() });
-        let waking = async {
+        let resume = async {
             cluster.sleep_ms(20).await;
             cluster.sim.resume(old);
             cluster.sleep_ms(600).await;
-            cluster.sim.heal_all(&all);
+            cluster.sim.heal_all(&servers);
         };
-        let (response, ()) = join(reader.send(&get, old, 5_000), waking).await;
+        let (response, ()) = join(reader.send(&get, old, 5_000), resume).await;
         reader.complete(&get, &response);
         reader.stop();
         check_value("get a", &ok("get a", writer.get("a").await)?, "new")?;
@@ -215,7 +212,7 @@ fn partitions(seed: u64) -> Run {
 fn crash_all(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_10_crash_all", 3), async |cluster| {
         cluster.await_ready().await?;
-        let work = Workload::start(&cluster, 5, Mix { keys: 3, ..Mix::default() });
+        let workload = Workload::start(&cluster, 5, Mix { keys: 3, ..Mix::default() });
         for _ in 0..3 {
             cluster.sleep_ms(900).await;
             cluster.all().into_iter().for_each(|server| cluster.crash(server));
@@ -223,7 +220,7 @@ fn crash_all(seed: u64) -> Run {
             cluster.heal_all();
         }
         cluster.sleep_ms(700).await;
-        work.finish(SETTLE_MS).await
+        workload.finish(SETTLE_MS).await
     })
 }
 
@@ -231,40 +228,39 @@ fn crash_all(seed: u64) -> Run {
 /// retry interval.
 const JOIN_MS: u64 = 60;
 
-fn joins(seed: u64) -> Run {
+fn restart_catches_up(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_15_restart_catches_up", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
         let mut client = cluster.client(coordinator);
-        let mut waits = cluster.sim.stream("waits");
+        let mut rng = cluster.sim.stream("waits");
         for round in 0..8 {
-            let late = cluster.others(&[coordinator])[round % 2];
-            cluster.crash(late);
+            let restarted = cluster.others(&[coordinator])[round % 2];
+            cluster.crash(restarted);
             for n in 0..5 {
                 ok("append a", client.append("a", &format!("{n} ")).await)?;
             }
-            cluster.sleep_ms(waits.draw(100..=300)).await;
-            let calls = || cluster.sim.sent_by(late.into(), kvclient::protocol::SERVICE).rpcs;
+            cluster.sleep_ms(rng.draw(100..=300)).await;
+            let calls = || cluster.sim.sent_by(restarted.into(), kvclient::protocol::SERVICE).rpcs;
             let before = calls();
-            cluster.start_server(late);
+            cluster.start_server(restarted);
             cluster.sleep_ms(JOIN_MS).await;
-            let commit =
-                |server: Server| cluster.server(server).map_or(0, |it| it.raft().state().commit_index);
-            let joined = cluster.server(late).is_some_and(|it| it.raft().has_joined());
-            if commit(late) < commit(coordinator) || !joined {
+            let commit = |server: Server| cluster.commit_index(server);
+            let joined = cluster.server(restarted).is_some_and(|server| server.raft().has_joined());
+            if commit(restarted) < commit(coordinator) || !joined {
                 return Err(unmet(
                     "the course's design, server_join",
                     format!(
-                        "{JOIN_MS} ms after its restart, {late} has commit index {}, but the coordinator \
-                         {coordinator} has {}. {late} has {} itself.",
-                        commit(late),
+                        "{JOIN_MS} ms after its restart, {restarted} has commit index {}, but the coordinator \
+                         {coordinator} has {}. {restarted} has {} itself.",
+                        commit(restarted),
                         commit(coordinator),
                         if calls() > before { "announced" } else { "not announced" }
                     ),
                     "A server should announce itself on startup, and the coordinator should send it the missing \
                      entries immediately rather than on its next retry.",
-                    cluster.witnesses(&all),
+                    cluster.witnesses(&servers),
                 ));
             }
         }
@@ -287,17 +283,15 @@ fn speed(seed: u64) -> Run {
                 ok("put a", client.put("a", &n.to_string()).await)?;
             }
         }
-        let each = (cluster.sim.now() - before).as_micros() / 1_000;
+        let average_us = (cluster.sim.now() - before).as_micros() / 1_000;
         client.stop();
-        if each <= 33_000 {
+        if average_us <= 33_000 {
             return Ok(());
         }
-        Err(unmet(
-            "the course's design",
-            format!("A thousand operations took an average of {} ms each.", each / 1_000),
+        Err(unmet_design(
+            format!("A thousand operations took an average of {} ms each.", average_us / 1_000),
             "They should take at most 33 ms. Forward and replicate an operation as soon as it arrives, not on the \
              next heartbeat.",
-            Vec::new(),
         ))
     })
 }

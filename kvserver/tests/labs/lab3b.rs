@@ -28,14 +28,14 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     vec![
         scenario("lab3b_01_log_is_compacted", 4, "§7", &["K5", "L10"],
             "The log stays below eight times its limit while five clients read and write, and then while \
-             ten clients write heavily.", true, trimmed),
+             ten clients write heavily.", true, log_is_compacted),
         scenario("lab3b_02_snapshot_is_small", 4, "§7", &["K5"],
-            "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most 500 bytes.", false, small),
+            "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most 500 bytes.", false, snapshot_is_small),
         scenario("lab3b_03_recovery", 5, "§7", &["K5", "L12"],
             "All servers restart from their snapshots without losing data.", true, recovery),
         scenario("lab3b_04_lagging_server", 5, "§7", &["K5", "L10"],
             "A server that missed entries that have since been compacted receives the snapshot, and serves requests \
-             from it.", true, laggard),
+             from it.", true, lagging_server),
         scenario("lab3b_05_executed_once", 5, "§7", &["K5", "K6"],
             "A write is executed but its reply is lost; then a snapshot is taken and all servers restart. \
              The retry must not execute the write again.", true, executed_once),
@@ -44,9 +44,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3b_07_everything", 3, "§7", &["K4", "K5", "K6", "L10"],
             "Fifteen clients and seven servers, with snapshots and every kind of fault.", true, everything),
         scenario("lab3b_08_large_snapshot", 4, "§7", &["K5", "L10"],
-            "While clients are writing, a server that was cut off receives a 20,000-byte snapshot in forty messages.", true, large),
+            "While clients are writing, a server that was cut off receives a 20,000-byte snapshot in forty messages.", true, large_snapshot),
         scenario("lab3b_09_read_after_compaction", 2, "thesis §6.4", &["K4", "L10"],
-            "A snapshot covers the whole log, and no client is writing. Reads must still be served.", true, cut_at_its_end),
+            "A snapshot covers the whole log, and no client is writing. Reads must still be served.", true, read_after_compaction),
         scenario("lab3b_10_many_sessions", 2, "§7", &["K5", "L12"],
             "Ten clients retry their writes after the servers have restarted from snapshots. None of the writes may \
              be executed again.", true, many_sessions),
@@ -61,32 +61,29 @@ fn setup_with_snapshots(name: &'static str, servers: u8) -> Setup {
     Setup::new(name, servers).with_snapshots(LOG_BYTES)
 }
 
-fn trimmed(seed: u64) -> Run {
+fn log_is_compacted(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_01_log_is_compacted", 3), async |cluster| {
         cluster.await_ready().await?;
-        let work = Workload::start(
-            &cluster,
-            5,
-            Mix { keys: 3, gets: 300, appends: 0, swaps: 0, pause_ms: 5, bytes: 0 },
-        );
+        let mix = Mix { keys: 3, gets: 300, appends: 0, swaps: 0, pause_ms: 5, bytes: 0 };
+        let workload = Workload::start(&cluster, 5, mix);
         for _ in 0..24 {
             cluster.sleep_ms(50).await;
             cluster.all().into_iter().try_for_each(|server| check_log_size(&cluster, server))?;
         }
-        work.finish(SETTLE_MS).await?;
+        workload.finish(SETTLE_MS).await?;
         // Uncommitted commands alone exceed the limit, so no snapshot makes the log short enough.
-        let busy = Mix { keys: 3, gets: 0, appends: 0, swaps: 0, pause_ms: 1, bytes: 150 };
-        let work = Workload::start(&cluster, 10, busy);
+        let heavy_mix = Mix { keys: 3, gets: 0, appends: 0, swaps: 0, pause_ms: 1, bytes: 150 };
+        let workload = Workload::start(&cluster, 10, heavy_mix);
         for _ in 0..8 {
             cluster.sleep_ms(50).await;
             cluster.all().into_iter().try_for_each(|server| check_log_size(&cluster, server))?;
         }
-        work.finish(SETTLE_MS).await
+        workload.finish(SETTLE_MS).await
     })
 }
 
 fn live_bytes(cluster: &Cluster, server: Server) -> u64 {
-    cluster.server(server).map_or(0, |it| it.raft().live_bytes())
+    cluster.server(server).map_or(0, |server| server.raft().live_bytes())
 }
 
 /// Checks that a server's log was compacted in time.
@@ -95,27 +92,28 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     if bytes <= 8 * LOG_BYTES {
         return Ok(());
     }
-    let commit = cluster.server(server).map_or(0, |it| it.raft().state().commit_index);
+    let commit = cluster.commit_index(server);
     let history = cluster.counts.snapshot_history.borrow().describe(server, commit);
     let is_regular = cluster.counts.snapshot_history.borrow().is_regular(server);
-    let even = if is_regular { ", even while later entries are waiting to be executed" } else { "" };
+    let qualifier = if is_regular { ", even while later entries are waiting to be executed" } else { "" };
     Err(unmet(
         "§7",
         format!("{server}'s log is {bytes} bytes. {history}"),
         format!(
-            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes{even}.",
+            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes{qualifier}.",
             8 * LOG_BYTES
         ),
         cluster.witnesses(&[server]),
     ))
 }
 
-fn small(seed: u64) -> Run {
+fn snapshot_is_small(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_02_snapshot_is_small", 3), async |cluster| {
         cluster.await_ready().await?;
         let mut client = cluster.client(cluster.all()[0]);
         for n in 0..800 {
-            let (key, value) = (format!("k{}", n / 4), n.to_string());
+            let key = format!("k{}", n / 4);
+            let value = n.to_string();
             match n % 4 {
                 0 => ok("put", client.put("a", &value).await)?,
                 1 => ok("put", client.put("b", &value).await)?,
@@ -124,13 +122,13 @@ fn small(seed: u64) -> Run {
             }
         }
         client.stop();
-        let taken = cluster.counts.snapshots.get();
-        let bytes = |server: &Server| cluster.server(*server).map_or(0, |it| it.snapshot_bytes());
-        let most = cluster.all().iter().map(bytes).max().unwrap_or(0);
-        if taken > MAX_SNAPSHOTS {
+        let snapshots = cluster.counts.snapshots.get();
+        let bytes = |server: &Server| cluster.server(*server).map_or(0, |server| server.snapshot_bytes());
+        let max_bytes = cluster.all().iter().map(bytes).max().unwrap_or(0);
+        if snapshots > MAX_SNAPSHOTS {
             return Err(unmet(
                 "§7",
-                format!("Three servers took {taken} snapshots during 800 writes."),
+                format!("Three servers took {snapshots} snapshots during 800 writes."),
                 format!(
                     "They should take a snapshot only when the log exceeds {LOG_BYTES} bytes, even if the last \
                      snapshot was small."
@@ -138,15 +136,15 @@ fn small(seed: u64) -> Run {
                 Vec::new(),
             ));
         }
-        if taken > 0 && most <= 500 {
+        if snapshots > 0 && max_bytes <= 500 {
             return Ok(());
         }
         Err(unmet(
             "§7",
-            if taken == 0 {
+            if snapshots == 0 {
                 "No snapshot was taken.".to_owned()
             } else {
-                format!("A snapshot is {most} bytes.")
+                format!("A snapshot is {max_bytes} bytes.")
             },
             "It should be at most 500 bytes: it contains two keys and the last operation of one client.",
             Vec::new(),
@@ -155,23 +153,23 @@ fn small(seed: u64) -> Run {
 }
 
 /// Appends `count` values to a key and returns the key's value. A hundred values exceed the log size limit.
-async fn fill(cluster: &Cluster, through: Server, count: u32) -> Result<String, scenario::Expectation> {
-    let mut client = cluster.client(through);
-    let mut held = ok("get a", client.get("a").await)?;
+async fn fill(cluster: &Cluster, server: Server, count: u32) -> Result<String, scenario::Expectation> {
+    let mut client = cluster.client(server);
+    let mut contents = ok("get a", client.get("a").await)?;
     for n in 0..count {
         let value = format!("{n:>80} ");
         ok("append a", client.append("a", &value).await)?;
-        held += &value;
+        contents += &value;
     }
     client.stop();
-    Ok(held)
+    Ok(contents)
 }
 
 /// Checks that clients read this value through each of these servers.
-async fn check_reads(cluster: &Cluster, through: &[Server], wanted: &str) -> ScenarioResult {
-    for server in through {
+async fn check_reads(cluster: &Cluster, server: &[Server], expected: &str) -> ScenarioResult {
+    for server in server {
         let mut client = cluster.client(*server);
-        check_value("get a", &ok("get a", client.get("a").await)?, wanted)?;
+        check_value("get a", &ok("get a", client.get("a").await)?, expected)?;
         client.stop();
     }
     Ok(())
@@ -180,16 +178,15 @@ async fn check_reads(cluster: &Cluster, through: &[Server], wanted: &str) -> Sce
 fn recovery(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_03_recovery", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
+        let servers = cluster.all();
         for round in 0..3 {
             let before = cluster.counts.snapshots.get();
-            let held = fill(&cluster, all[round], 100).await?;
+            let contents = fill(&cluster, servers[round], 100).await?;
             if round == 1 && before > 0 && cluster.counts.snapshots.get() == before {
                 check_snapshots_resume(&cluster).await?;
             }
-            all.iter().for_each(|server| cluster.crash(*server));
-            all.iter().for_each(|server| cluster.start_server(*server));
-            check_reads(&cluster, &all, &held).await?;
+            cluster.restart_all();
+            check_reads(&cluster, &servers, &contents).await?;
         }
         Ok(())
     })
@@ -197,8 +194,9 @@ fn recovery(seed: u64) -> Run {
 
 /// Checks that servers that started from a snapshot take another one, once the log is many times larger than it.
 async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
-    let (all, before) = (cluster.all(), cluster.counts.snapshots.get());
-    let mut client = cluster.client(all[0]);
+    let servers = cluster.all();
+    let before = cluster.counts.snapshots.get();
+    let mut client = cluster.client(servers[0]);
     for _ in 0..20 {
         ok("put b", client.put("b", &"x".repeat(5_000)).await)?;
     }
@@ -211,51 +209,51 @@ async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
         format!(
             "Since the servers restarted from their snapshots, none has taken another one, and {}'s log has grown to \
              {} bytes.",
-            all[0],
-            live_bytes(cluster, all[0])
+            servers[0],
+            live_bytes(cluster, servers[0])
         ),
         "A snapshot that was restored or received should count like one that the server took itself.",
-        cluster.witnesses(&all),
+        cluster.witnesses(&servers),
     ))
 }
 
-fn laggard(seed: u64) -> Run {
+fn lagging_server(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_04_lagging_server", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
-        let late = cluster.others(&[coordinator])[0];
-        cluster.isolate(late);
-        let held = fill(&cluster, coordinator, 100).await?;
-        cluster.sim.heal_all(&all);
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
+        let lagging = cluster.others(&[coordinator])[0];
+        cluster.isolate(lagging);
+        let contents = fill(&cluster, coordinator, 100).await?;
+        cluster.sim.heal_all(&servers);
         cluster.sleep_ms(1_000).await;
         // Now the quorum requires the server that was cut off, which may also become the coordinator.
         cluster.crash(coordinator);
-        check_reads(&cluster, &cluster.others(&[coordinator]), &held).await
+        check_reads(&cluster, &cluster.others(&[coordinator]), &contents).await
     })
 }
 
 fn executed_once(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_05_executed_once", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
-        let raw = cluster.raw_client();
-        let request = raw.invoke(KvCall::Append { key: "a".to_owned(), value: "once ".to_owned() });
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
+        let raw_client = cluster.raw_client();
+        let request = raw_client.invoke(KvCall::Append { key: "a".to_owned(), value: "once ".to_owned() });
         // The client does not wait for the response.
-        raw.send(&request, coordinator, 1).await;
+        raw_client.send(&request, coordinator, 1).await;
         // The session must also store the result of a swap.
-        let swapping = cluster.raw_client();
+        let swap_client = cluster.raw_client();
         let swap = KvCall::Cas { key: "b".to_owned(), from: String::new(), to: "swapped".to_owned() };
-        let swap = swapping.invoke(swap);
-        swapping.send(&swap, coordinator, 1).await;
+        let swap = swap_client.invoke(swap);
+        swap_client.send(&swap, coordinator, 1).await;
         cluster.sleep_ms(100).await;
-        let mut held = fill(&cluster, coordinator, 60).await?;
+        let mut contents = fill(&cluster, coordinator, 60).await?;
         for _ in 0..20 {
             if cluster.counts.snapshots.get() >= 3 {
                 break;
             }
-            held = fill(&cluster, coordinator, 20).await?;
+            contents = fill(&cluster, coordinator, 20).await?;
         }
         cluster.sleep_ms(100).await;
         if cluster.counts.snapshots.get() < 3 {
@@ -265,29 +263,28 @@ fn executed_once(seed: u64) -> Run {
                 format!(
                     "They should have taken at least 3, because each server's log has exceeded {LOG_BYTES} bytes."
                 ),
-                cluster.witnesses(&all),
+                cluster.witnesses(&servers),
             ));
         }
-        all.iter().for_each(|server| cluster.crash(*server));
-        all.iter().for_each(|server| cluster.start_server(*server));
-        retry_until_done(&cluster, raw, &request).await;
-        retry_until_done(&cluster, swapping, &swap).await;
-        check_reads(&cluster, &all, &held).await
+        cluster.restart_all();
+        retry_until_done(&cluster, raw_client, &request).await;
+        retry_until_done(&cluster, swap_client, &swap).await;
+        check_reads(&cluster, &servers, &contents).await
     })
 }
 
 /// Sends a request to each server in turn until it succeeds, then stops the client.
-async fn retry_until_done(cluster: &Cluster, raw: RawClient, request: &Request) {
+async fn retry_until_done(cluster: &Cluster, raw_client: RawClient, request: &Request) {
     let mut response = None;
     for server in cluster.all().iter().cycle().take(9) {
-        response = raw.send(request, *server, 3_500).await;
+        response = raw_client.send(request, *server, 3_500).await;
         if matches!(response, Some(Response::Done(_))) {
             break;
         }
         cluster.sleep_ms(50).await;
     }
-    raw.complete(request, &response);
-    raw.stop();
+    raw_client.complete(request, &response);
+    raw_client.stop();
 }
 
 fn unreliable(seed: u64) -> Run {
@@ -303,11 +300,8 @@ async fn run_workload(cluster: &Cluster, clients: u32, faults: &[Fault], rounds:
     // Mostly puts on few keys, so that snapshots stay small. The delay grows with the number of clients, so that the
     // total write rate stays the same.
     let pause_ms = 30 * u64::from(clients);
-    let work = Workload::start(
-        cluster,
-        clients,
-        Mix { keys: 8, gets: 400, appends: 150, swaps: 200, pause_ms, bytes: 0 },
-    );
+    let mix = Mix { keys: 8, gets: 400, appends: 150, swaps: 200, pause_ms, bytes: 0 };
+    let workload = Workload::start(cluster, clients, mix);
     cluster.inject_faults(faults, rounds).await;
     cluster.sleep_ms(500).await;
     // If the quorum was often lost, the clients may not have written enough for a snapshot yet.
@@ -317,7 +311,7 @@ async fn run_workload(cluster: &Cluster, clients: u32, faults: &[Fault], rounds:
         }
         cluster.sleep_ms(100).await;
     }
-    work.finish(SETTLE_MS).await
+    workload.finish(SETTLE_MS).await
 }
 
 fn everything(seed: u64) -> Run {
@@ -326,87 +320,83 @@ fn everything(seed: u64) -> Run {
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, ALL, 7).await)
 }
 
-fn large(seed: u64) -> Run {
+fn large_snapshot(seed: u64) -> Run {
     let setup = Setup { max_chunk: 512, ..setup_with_snapshots("lab3b_08_large_snapshot", 3) };
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
         let mut client = cluster.client(coordinator);
         for n in 0..20 {
             ok("put", client.put(&format!("large{n}"), &"x".repeat(1_000)).await)?;
         }
         client.stop();
-        let late = cluster.others(&[coordinator])[0];
-        cluster.isolate(late);
-        let work = Workload::start(
-            &cluster,
-            3,
-            Mix { keys: 3, gets: 0, appends: 0, swaps: 0, pause_ms: 30, bytes: 100 },
-        );
+        let lagging = cluster.others(&[coordinator])[0];
+        cluster.isolate(lagging);
+        let mix = Mix { keys: 3, gets: 0, appends: 0, swaps: 0, pause_ms: 30, bytes: 100 };
+        let workload = Workload::start(&cluster, 3, mix);
         cluster.sleep_ms(500).await;
-        cluster.sim.heal_all(&all);
-        let commit = |server| cluster.server(server).map_or(0, |it| it.raft().state().commit_index);
+        cluster.sim.heal_all(&servers);
+        let commit = |server| cluster.commit_index(server);
         let missed = commit(coordinator);
         cluster.sleep_ms(1_500).await;
-        if commit(late) < missed {
+        if commit(lagging) < missed {
             return Err(unmet(
                 "§7",
                 format!(
-                    "{late} was reconnected 1.5 s ago, but has committed only {} of the {missed} entries that were \
+                    "{lagging} was reconnected 1.5 s ago, but has committed only {} of the {missed} entries that were \
                      committed at that time.",
-                    commit(late)
+                    commit(lagging)
                 ),
                 "A snapshot transfer should finish before the next snapshot replaces it. That is why the log is \
                  allowed to grow to the size of the last snapshot.",
-                cluster.witnesses(&[late]),
+                cluster.witnesses(&[lagging]),
             ));
         }
-        work.finish(SETTLE_MS).await
+        workload.finish(SETTLE_MS).await
     })
 }
 
-fn cut_at_its_end(seed: u64) -> Run {
+fn read_after_compaction(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_09_read_after_compaction", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
+        let servers = cluster.all();
         // This value exceeds the log size limit, so it is compacted into a snapshot and the log becomes empty.
         let value = "x".repeat(9 * LOG_BYTES as usize);
-        let mut client = cluster.client(all[0]);
+        let mut client = cluster.client(servers[0]);
         ok("put a", client.put("a", &value).await)?;
         client.stop();
         cluster.sleep_ms(300).await;
-        check_reads(&cluster, &all, &value).await
+        check_reads(&cluster, &servers, &value).await
     })
 }
 
 fn many_sessions(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_10_many_sessions", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
-        let mut asked = Vec::new();
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
+        let mut pending = Vec::new();
         for n in 0..10 {
-            let raw = cluster.raw_client();
+            let raw_client = cluster.raw_client();
             let value = format!("{n} ");
-            let request = raw.invoke(KvCall::Append { key: "b".to_owned(), value });
+            let request = raw_client.invoke(KvCall::Append { key: "b".to_owned(), value });
             // The client does not wait for the response.
-            raw.send(&request, coordinator, 1).await;
+            raw_client.send(&request, coordinator, 1).await;
             cluster.sleep_ms(30).await;
-            asked.push((raw, request));
+            pending.push((raw_client, request));
         }
         fill(&cluster, coordinator, 100).await?;
         cluster.sleep_ms(100).await;
-        all.iter().for_each(|server| cluster.crash(*server));
-        all.iter().for_each(|server| cluster.start_server(*server));
-        for (raw, request) in asked {
-            retry_until_done(&cluster, raw, &request).await;
+        cluster.restart_all();
+        for (raw_client, request) in pending {
+            retry_until_done(&cluster, raw_client, &request).await;
         }
         let mut client = cluster.client(coordinator);
-        let found = ok("get b", client.get("b").await)?;
+        let value = ok("get b", client.get("b").await)?;
         client.stop();
         // The appends were concurrent, so any order is correct.
-        let mut values: Vec<&str> = found.split_whitespace().collect();
+        let mut values: Vec<&str> = value.split_whitespace().collect();
         values.sort_unstable();
         if values.iter().copied().eq(["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"]) {
             return Ok(());
@@ -415,11 +405,11 @@ fn many_sessions(seed: u64) -> Run {
             "§7, §8",
             format!(
                 "Ten clients appended the values 0 to 9, and retried their requests after a restart; `get b` \
-                 returned {found:?}."
+                 returned {value:?}."
             ),
             "Each value should appear exactly once: it was appended before the restart, and the snapshot should \
              contain each client's last operation.",
-            cluster.witnesses(&all),
+            cluster.witnesses(&servers),
         )
         .losing_data())
     })

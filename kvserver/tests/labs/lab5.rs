@@ -25,71 +25,73 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     vec![
         scenario("lab5_01_intact_log", 10,
             "A log spans several segments, and the oldest ones have been deleted. Recovery returns \
-             everything that is left, at a cost proportional to its length.", whole),
+             everything that is left, at a cost proportional to its length.", intact_log),
         scenario("lab5_02_torn_write", 20,
             "The power fails at an arbitrary point, possibly in the middle of a write. Recovery returns every \
-             acknowledged batch and no partial batches.", cut),
+             acknowledged batch and no partial batches.", torn_write),
         scenario("lab5_03_reordered_sectors", 15,
             "The power fails, and only some sectors of the last writes have reached the disk. An intact batch \
              after a torn one does not always mean damage.", sectors),
         scenario("lab5_04_reused_segments", 10,
-            "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", used_before),
+            "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", reused_segments),
         scenario("lab5_05_missing_segment", 10,
             "A segment in the middle of the log is missing. Recovery must report corruption instead of truncating \
              the log there.", missing_segment),
         scenario("lab5_06_bit_flip", 20,
             "A single bit on the disk has flipped. Either no data is affected, or recovery reports the \
-             damaged batch. It also reports an intact batch whose records are invalid.", rot),
+             damaged batch. It also reports an intact batch whose records are invalid.", bit_flip),
         scenario("lab5_07_batches_after_gap", 15,
             "A server that does not sync its writes loses a batch in the middle of the log. The batches after it \
-             must never reappear.", leftovers),
+             must never reappear.", batches_after_gap),
     ]
 }
 
 /// Runs a disk scenario. Recovery runs as s1's code.
-fn run_disk_scenario<F>(name: &'static str, seed: u64, story: F) -> Run
+fn run_disk_scenario<F>(name: &'static str, seed: u64, scenario_body: F) -> Run
 where
     F: AsyncFnOnce(Disk) -> ScenarioResult + 'static,
 {
     let setting = Setup::new(name, 1).setting(seed, Durability::Assumed, &[]);
-    scenario::judged(setting, |_| {}, |sim| async move { story(Disk::new(sim)).await })
+    scenario::judged(setting, |_| {}, |sim| async move { scenario_body(Disk::new(sim)).await })
 }
 
 /// Writes `batches` batches of various sizes.
-fn write_batches(log: &mut SimulatedLog, chance: &mut Stream, batches: u64) {
+fn write_batches(log: &mut SimulatedLog, rng: &mut Stream, batches: u64) {
     for _ in 0..batches {
-        let commands = random_commands(chance, 1..=4, 0..=300);
+        let commands = random_commands(rng, 1..=4, 0..=300);
         log.write(&commands).expect("an in-memory disk does not fail");
     }
 }
 
-fn specimen(seed: u64, fsync: bool) -> SimulatedLog {
+fn new_log(seed: u64, fsync: bool) -> SimulatedLog {
     SimulatedLog::new(seed, fsync).expect("an in-memory disk does not fail")
 }
 
-fn whole(seed: u64) -> Run {
+fn intact_log(seed: u64) -> Run {
     run_disk_scenario("lab5_01_intact_log", seed, async move |disk| {
-        let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
+        let mut log = new_log(seed, true);
+        let mut rng = disk.sim.stream("log");
         for _ in 0..5 {
-            write_batches(&mut log, &mut chance, 15);
-            let left = log.power_cut(log.changes(), |_| true);
-            disk.recover(&left).await.check_crash_recovery(&left, "The log is intact")?;
+            write_batches(&mut log, &mut rng, 15);
+            let image = log.power_cut(log.changes(), |_| true);
+            disk.recover(&image).await.check_crash_recovery(&image, "The log is intact")?;
             log.release(log.last() / 2).expect("an in-memory disk does not fail");
         }
         cost::check_linear_cost(&disk).await
     })
 }
 
-fn cut(seed: u64) -> Run {
+fn torn_write(seed: u64) -> Run {
     run_disk_scenario("lab5_02_torn_write", seed, async move |disk| {
-        let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
-        write_batches(&mut log, &mut chance, 30);
-        for_each_crash_point(&disk, &log, async |moment| {
-            let whole = log.power_cut(moment, |_| true);
-            let last = whole.written.last().map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
-            let end = chance.draw(*last.start() as u64..=*last.end() as u64) as usize;
-            let left = log.power_cut(moment, |byte| byte < end);
-            disk.recover(&left).await.check_crash_recovery(&left, "The power failed")
+        let mut log = new_log(seed, true);
+        let mut rng = disk.sim.stream("log");
+        write_batches(&mut log, &mut rng, 30);
+        for_each_crash_point(&disk, &log, async |crash_point| {
+            let intact = log.power_cut(crash_point, |_| true);
+            let last = intact.written.last().map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
+            let end = rng.draw(*last.start() as u64..=*last.end() as u64) as usize;
+            let image = log.power_cut(crash_point, |byte| byte < end);
+            disk.recover(&image).await.check_crash_recovery(&image, "The power failed")
         })
         .await
     })
@@ -97,16 +99,16 @@ fn cut(seed: u64) -> Run {
 
 fn sectors(seed: u64) -> Run {
     run_disk_scenario("lab5_03_reordered_sectors", seed, async move |disk| {
-        let mut chance = disk.sim.stream("log");
+        let mut rng = disk.sim.stream("log");
         // Without a sync after each batch, an intact batch can follow a torn one.
         for fsync in [true, false] {
-            let mut log = specimen(seed, fsync);
-            write_batches(&mut log, &mut chance, 20);
-            for_each_crash_point(&disk, &log, async |moment| {
-                let left = log.power_cut(moment, random_sectors(&mut chance));
-                disk.recover(&left)
+            let mut log = new_log(seed, fsync);
+            write_batches(&mut log, &mut rng, 20);
+            for_each_crash_point(&disk, &log, async |crash_point| {
+                let image = log.power_cut(crash_point, random_sectors(&mut rng));
+                disk.recover(&image)
                     .await
-                    .check_crash_recovery(&left, "A power failure interrupted the last writes")
+                    .check_crash_recovery(&image, "A power failure interrupted the last writes")
             })
             .await?;
         }
@@ -120,41 +122,43 @@ async fn for_each_crash_point(
     log: &SimulatedLog,
     mut attempt: impl AsyncFnMut(usize) -> ScenarioResult,
 ) -> ScenarioResult {
-    let mut chance = disk.sim.stream("moments");
-    let begun = (0..log.changes()).find(|moment| {
-        let left = log.power_cut(*moment, |_| false);
-        left.written.iter().any(|batch| batch.synced)
+    let mut rng = disk.sim.stream("moments");
+    let first_synced = (0..log.changes()).find(|crash_point| {
+        let image = log.power_cut(*crash_point, |_| false);
+        image.written.iter().any(|batch| batch.synced)
     });
-    for moment in begun.unwrap_or_default()..=log.changes() {
-        for _ in 0..chance.draw(1..=2) {
-            attempt(moment).await?;
+    for crash_point in first_synced.unwrap_or_default()..=log.changes() {
+        for _ in 0..rng.draw(1..=2) {
+            attempt(crash_point).await?;
         }
     }
     Ok(())
 }
 
 /// Randomly chooses which sectors survive a torn write.
-fn random_sectors(chance: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
-    let (mut kept, mut last) = (BTreeMap::new(), (usize::MAX, false));
+fn random_sectors(rng: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
+    let mut survivors = BTreeMap::new();
+    let mut last = (usize::MAX, false);
     move |byte| {
         if last.0 != byte / 512 {
-            last = (byte / 512, *kept.entry(byte / 512).or_insert_with(|| chance.chance(500)));
+            last = (byte / 512, *survivors.entry(byte / 512).or_insert_with(|| rng.chance(500)));
         }
         last.1
     }
 }
 
-fn used_before(seed: u64) -> Run {
+fn reused_segments(seed: u64) -> Run {
     run_disk_scenario("lab5_04_reused_segments", seed, async move |disk| {
-        let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
+        let mut log = new_log(seed, true);
+        let mut rng = disk.sim.stream("log");
         for _ in 0..20 {
-            write_batches(&mut log, &mut chance, 5);
+            write_batches(&mut log, &mut rng, 5);
             log.release(log.last()).expect("an in-memory disk does not fail");
-            let moment = log.changes() - chance.draw(0..=3) as usize;
-            let left = log.power_cut(moment, random_sectors(&mut chance));
-            disk.recover(&left)
+            let crash_point = log.changes() - rng.draw(0..=3) as usize;
+            let image = log.power_cut(crash_point, random_sectors(&mut rng));
+            disk.recover(&image)
                 .await
-                .check_crash_recovery(&left, "The power failed while a reused file was being written")?;
+                .check_crash_recovery(&image, "The power failed while a reused file was being written")?;
         }
         Ok(())
     })
@@ -162,88 +166,89 @@ fn used_before(seed: u64) -> Run {
 
 fn missing_segment(seed: u64) -> Run {
     run_disk_scenario("lab5_05_missing_segment", seed, async move |disk| {
-        let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
-        write_batches(&mut log, &mut chance, 60);
-        let whole = log.power_cut(log.changes(), |_| true);
-        let last = whole.written.last().map_or(1, |batch| batch.segment);
-        for missing in whole.segments[0].number + 1..=last {
-            let mut left = whole.clone();
+        let mut log = new_log(seed, true);
+        let mut rng = disk.sim.stream("log");
+        write_batches(&mut log, &mut rng, 60);
+        let intact = log.power_cut(log.changes(), |_| true);
+        let last = intact.written.last().map_or(1, |batch| batch.segment);
+        for missing in intact.segments[0].number + 1..=last {
+            let mut image = intact.clone();
             // The kit reads segments up to the first gap.
-            left.segments.retain(|segment| segment.number < missing);
-            disk.recover(&left).await.check_missing_segment(&left, missing)?;
+            image.segments.retain(|segment| segment.number < missing);
+            disk.recover(&image).await.check_missing_segment(&image, missing)?;
         }
         Ok(())
     })
 }
 
-fn rot(seed: u64) -> Run {
+fn bit_flip(seed: u64) -> Run {
     run_disk_scenario("lab5_06_bit_flip", seed, async move |disk| {
-        let mut chance = disk.sim.stream("log");
+        let mut rng = disk.sim.stream("log");
         // If a server does not sync its writes, the evidence that a batch was durable is not in the next batch but in a
         // later one.
         for fsync in [true, false] {
-            let mut log = specimen(seed, fsync);
+            let mut log = new_log(seed, fsync);
             // Start with a server that has not written any commands yet.
             for batches in [0, 40] {
-                write_batches(&mut log, &mut chance, batches);
-                let whole = log.power_cut(log.changes(), |_| true);
-                for batch in &whole.written {
-                    let inside = chance.draw(0..=batch.bytes.len() as u64 - 1) as usize;
-                    let mut left = whole.clone();
-                    let bytes = segment_mut(&mut left, batch.segment);
-                    bytes[batch.begin + inside] ^= 1 << chance.draw(0..=7);
-                    disk.recover(&left).await.check_damage_reported(&left, batch)?;
+                write_batches(&mut log, &mut rng, batches);
+                let intact = log.power_cut(log.changes(), |_| true);
+                for batch in &intact.written {
+                    let offset = rng.draw(0..=batch.bytes.len() as u64 - 1) as usize;
+                    let mut image = intact.clone();
+                    let bytes = segment_mut(&mut image, batch.segment);
+                    bytes[batch.begin + offset] ^= 1 << rng.draw(0..=7);
+                    disk.recover(&image).await.check_damage_reported(&image, batch)?;
                 }
             }
-            flip_bits_past_end(&disk, &log, &mut chance).await?;
+            flip_bits_past_end(&disk, &log, &mut rng).await?;
         }
         // The checksum is correct, but the content is not.
-        let mut log = specimen(seed, true);
-        write_batches(&mut log, &mut chance, 20);
-        let whole = log.power_cut(log.changes(), |_| true);
-        for batch in &whole.written {
-            disk.check_invalid_records(&whole, batch).await?;
+        let mut log = new_log(seed, true);
+        write_batches(&mut log, &mut rng, 20);
+        let intact = log.power_cut(log.changes(), |_| true);
+        for batch in &intact.written {
+            disk.check_invalid_records(&intact, batch).await?;
         }
         Ok(())
     })
 }
 
 /// Flips bits after the end of a log, where they do no harm.
-async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, chance: &mut Stream) -> ScenarioResult {
-    let whole = log.power_cut(log.changes(), |_| true);
-    let Some(last) = whole.written.last() else { return Ok(()) };
+async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -> ScenarioResult {
+    let intact = log.power_cut(log.changes(), |_| true);
+    let Some(last) = intact.written.last() else { return Ok(()) };
     let end = last.begin + last.bytes.len().next_multiple_of(8);
     for _ in 0..20 {
-        let mut left = whole.clone();
-        let bytes = segment_mut(&mut left, last.segment);
+        let mut image = intact.clone();
+        let bytes = segment_mut(&mut image, last.segment);
         if end < bytes.len() {
-            let place = chance.draw(end as u64..=bytes.len() as u64 - 1) as usize;
-            bytes[place] ^= 1 << chance.draw(0..=7);
+            let offset = rng.draw(end as u64..=bytes.len() as u64 - 1) as usize;
+            bytes[offset] ^= 1 << rng.draw(0..=7);
         }
-        disk.recover(&left).await.check_crash_recovery(&left, "A bit flipped after the end of the log")?;
+        disk.recover(&image).await.check_crash_recovery(&image, "A bit flipped after the end of the log")?;
     }
     Ok(())
 }
 
-fn leftovers(seed: u64) -> Run {
+fn batches_after_gap(seed: u64) -> Run {
     run_disk_scenario("lab5_07_batches_after_gap", seed, async move |disk| {
-        let mut chance = disk.sim.stream("log");
+        let mut rng = disk.sim.stream("log");
         for round in 0..40 {
-            let mut log = specimen(seed + 1_000 * round, false);
+            let mut log = new_log(seed + 1_000 * round, false);
             // Every batch is the same length as the first batch after a restart, so leftovers sit exactly where
             // recovery looks for the next batch.
             let mut write = |log: &mut SimulatedLog, count: u64| {
                 for _ in 0..count {
-                    let commands = random_commands(&mut chance, 1..=1, 24..=31);
+                    let commands = random_commands(&mut rng, 1..=1, 24..=31);
                     log.write(&commands).expect("an in-memory disk does not fail");
                 }
             };
             write(&mut log, 30);
-            let mut torn_by = disk.sim.stream(&format!("sectors {round}"));
-            let left = log.power_cut(log.changes(), random_sectors(&mut torn_by));
-            let first: RecoveryResult = disk.recover(&left).await;
-            first.check_crash_recovery(&left, "The power failed before all writes had reached the disk")?;
-            let mut log = first.resume(&left)?;
+            let mut sector_rng = disk.sim.stream(&format!("sectors {round}"));
+            let image = log.power_cut(log.changes(), random_sectors(&mut sector_rng));
+            let first: RecoveryResult = disk.recover(&image).await;
+            first.check_crash_recovery(&image, "The power failed before all writes had reached the disk")?;
+            let mut log = first.resume(&image)?;
             write(&mut log, 1 + round % 4);
             let after = log.power_cut(log.changes(), |_| true);
             disk.recover(&after).await.check_no_stale_batches(&first, &after)?;

@@ -14,11 +14,9 @@ mod lab6c;
 mod script;
 mod world;
 
+use crate::check::DESIGN;
 use scenario::Scenario;
 pub(crate) use script::play;
-
-/// The source of this lab's requirements.
-const DESIGN: &str = "the course's design";
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
     [lab6a::scenarios(), lab6b::scenarios(), lab6c::scenarios()].concat()

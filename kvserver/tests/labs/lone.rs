@@ -100,9 +100,9 @@ struct RefusingServer {
 impl Handlers for RefusingServer {
     async fn request(&self, Request { op, call }: Request) -> Response {
         let record = |event| self.host.recorder().record(event, None, None);
-        let came = record(if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
+        let arrival = record(if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
         if self.first.get().is_none() {
-            self.first.set(Some(came));
+            self.first.set(Some(arrival));
             return std::future::pending().await;
         }
         let outcome = KvOutcome::Failed {};

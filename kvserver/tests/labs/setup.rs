@@ -52,12 +52,12 @@ impl Setup {
         Config { max_chunk: self.max_chunk, ..Config::new(self.all(), Durability::Real) }
     }
 
-    /// Returns the setting for a run. `without` lists the rules that do not apply.
+    /// Returns the setting for a run. `exemptions` lists the rules that do not apply.
     pub(crate) fn setting(
         &self,
         seed: u64,
         durability: Durability,
-        without: &'static [&'static str],
+        exemptions: &'static [&'static str],
     ) -> Setting {
         let header = Header {
             schema: SCHEMA,
@@ -68,6 +68,6 @@ impl Setup {
             scripted: self.scripted.into_iter().collect(),
             durability,
         };
-        Setting { header, link: self.link.clone(), options: self.options.clone(), without }
+        Setting { header, link: self.link.clone(), options: self.options.clone(), without: exemptions }
     }
 }

@@ -18,7 +18,7 @@ use tracecheck::Witness;
 /// How long clients may take to finish once the faults have ended, in virtual milliseconds.
 pub(super) const SETTLE_MS: u64 = 15_000;
 /// Longer than any attack, so a client with this timeout never gives up.
-const PATIENT: Duration = Duration::from_secs(120);
+const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A mix of operations, for the clients of one attack.
 pub(crate) struct Operations {
@@ -53,7 +53,8 @@ impl Operations {
 
     /// Returns the next operation. Most operations write `unique`.
     pub(crate) fn next(&self, dice: &Dice, unique: String) -> KvCall {
-        let (key, kind) = (dice.pick(&self.keys), dice.pick(&self.kinds));
+        let key = dice.pick(&self.keys);
+        let kind = dice.pick(&self.kinds);
         let value = if dice.percent(8) { dice.pick(&["", "ü\"\n"]).to_owned() } else { unique };
         let from = dice.pick(&self.values.borrow());
         if matches!(kind, Kind::Put | Kind::Swap) {
@@ -88,7 +89,7 @@ pub(super) struct Clients {
     pub(super) dice: Rc<Dice>,
     unanswered: Rc<RefCell<Unanswered>>,
     /// A client that gives up cannot know whether the network will repeat a request that was refused.
-    are_patient: bool,
+    never_time_out: bool,
     /// The number of clients so far.
     count: Rc<Cell<u32>>,
 }
@@ -99,16 +100,21 @@ impl Clients {
         adversary: &Adversary,
         dice: Dice,
         unanswered: &Rc<RefCell<Unanswered>>,
-        are_patient: bool,
+        never_time_out: bool,
         count: &Rc<Cell<u32>>,
     ) -> Clients {
-        let (sim, adversary, dice, unanswered) =
-            (sim.clone(), adversary.clone(), Rc::new(dice), unanswered.clone());
-        Clients { sim, adversary, dice, unanswered, are_patient, count: count.clone() }
+        Clients {
+            sim: sim.clone(),
+            adversary: adversary.clone(),
+            dice: Rc::new(dice),
+            unanswered: unanswered.clone(),
+            never_time_out,
+            count: count.clone(),
+        }
     }
 
     /// Starts a client that knows these servers, in this order.
-    pub(super) fn client(&self, servers: Vec<Server>, operation: Duration) -> Client {
+    pub(super) fn client(&self, servers: Vec<Server>, timeout: Duration) -> Client {
         self.count.set(self.count.get() + 1);
         // Real IDs are large, and some differ only in their high bits.
         let id = if self.sim.seed() % 5 == 4 { self.count.get() << 16 } else { self.count.get() };
@@ -117,83 +123,81 @@ impl Clients {
         } else {
             Patience::default().attempt
         };
-        Client::start(
-            &self.sim,
-            self.sim.start(Node::Client(id)),
-            servers,
-            Patience { operation, attempt, ..Patience::default() },
-        )
+        let patience = Patience { operation: timeout, attempt, ..Patience::default() };
+        Client::start(&self.sim, self.sim.start(Node::Client(id)), servers, patience)
     }
 
     /// Starts a few clients, which run until the workload is finished.
     pub(super) fn start(&self, servers: &[Server], may_give_up: bool) -> Workload {
-        let (dice, work) = (&self.dice, Workload::empty(&self.sim, &self.unanswered));
+        let dice = &self.dice;
+        let workload = Workload::empty(&self.sim, &self.unanswered);
         let keys = dice.sample(&["a", "b", "", "a key/ü"].map(str::to_owned), 1..=2);
         let operations = Rc::new(Operations::draw(dice, keys));
         for _ in 0..dice.draw(3..=5) {
-            let is_impatient = may_give_up && !self.are_patient && dice.percent(50);
-            let timeout =
-                if is_impatient { Duration::from_millis(dice.pick(&[200, 1_000, 3_100])) } else { PATIENT };
+            let is_impatient = may_give_up && !self.never_time_out && dice.percent(50);
+            let timeout = if is_impatient {
+                Duration::from_millis(dice.pick(&[200, 1_000, 3_100]))
+            } else {
+                LONG_TIMEOUT
+            };
             let client = self.client(dice.sample(servers, 9..=9), timeout);
-            let (this, host) = (self.clone(), client.host.clone());
-            let (going, operations, servers) = (work.clone(), operations.clone(), servers.len() as u64);
-            work.spawn(
-                &*host,
-                Box::pin(async move {
-                    this.adversary.report(this.work(client, timeout, servers, &going, &operations).await)
-                }),
-            );
+            let this = self.clone();
+            let host = client.host.clone();
+            let handle = workload.clone();
+            let operations = operations.clone();
+            let servers = servers.len() as u64;
+            let task = async move {
+                this.adversary.report(this.run_client(client, timeout, servers, &handle, &operations).await)
+            };
+            workload.spawn(&*host, Box::pin(task));
         }
-        work
+        workload
     }
 
-    async fn work(
+    async fn run_client(
         &self,
         mut client: Client,
         timeout: Duration,
         servers: u64,
-        work: &Workload,
+        workload: &Workload,
         operations: &Operations,
     ) -> ScenarioResult {
         let host = client.host.clone();
         let node = host.recorder().node();
         let requests = || self.adversary.requests(&|sender| sender == node);
         // A client that leaves early may be watching a server.
-        let (mut left, mut count) = (self.dice.pick(&[5, u32::MAX, u32::MAX, u32::MAX]), 0);
-        while work.is_going() && left > 0 {
+        let mut remaining = self.dice.pick(&[5, u32::MAX, u32::MAX, u32::MAX]);
+        let mut count = 0;
+        while workload.is_running() && remaining > 0 {
             count += 1;
             let call = operations.next(&self.dice, format!("{node}.{count} "));
-            let (began, before) = (host.now(), requests());
+            let start = host.now();
+            let before = requests();
             // Before its first operation, a client waits for a server that is ready.
             let result =
-                until(&*host, began + 2 * timeout + Duration::from_secs(1), client.operate(call.clone()))
+                until(&*host, start + 2 * timeout + Duration::from_secs(1), client.operate(call.clone()))
                     .await;
-            let (ms, sent) = ((host.now() - began).as_millis() as u64, requests() - before);
-            let fail = |what: String, expected: &str| -> Expectation {
-                let witness = host
-                    .recorder()
-                    .last()
-                    .map(|at| Witness { at, note: format!("the last event of {node}") });
+            let ms = (host.now() - start).as_millis() as u64;
+            let sent = requests() - before;
+            let fail = |actual: String, expected: &str| -> Expectation {
+                let note = format!("the last event of {node}");
+                let witness = host.recorder().last().map(|at| Witness { at, note });
                 let call: String = call.to_string().chars().take(40).collect();
                 unmet(
                     "the course's design",
-                    format!("{node}, whose timeout is {timeout:?}, {what} for `{call}`."),
+                    format!("{node}, whose timeout is {timeout:?}, {actual} for `{call}`."),
                     expected,
                     Vec::from_iter(witness),
                 )
             };
             match result {
                 None => {
-                    return Err(fail(
-                        format!("has waited {ms} ms"),
-                        "It should return an error when its timeout expires.",
-                    ));
+                    let expected = "It should return an error when its timeout expires.";
+                    return Err(fail(format!("has waited {ms} ms"), expected));
                 }
                 Some(Err(_)) if u128::from(ms) < timeout.as_millis() / 2 => {
-                    return Err(fail(
-                        format!("tried only {ms} ms"),
-                        "It should retry until its timeout expires.",
-                    ));
+                    let expected = "It should retry until its timeout expires.";
+                    return Err(fail(format!("tried only {ms} ms"), expected));
                 }
                 // One request to each server every 10 ms is the most that the other tests allow.
                 _ if sent > 20 + ms * servers.max(2) / 10 => {
@@ -204,7 +208,7 @@ impl Clients {
                 // If it went on with a get, the judge could not always tell whether the abandoned write takes effect.
                 Some(Err(_)) => break,
             }
-            left -= 1;
+            remaining -= 1;
             self.adversary.sleep_ms(self.dice.draw(0..=operations.max_pause_ms)).await;
         }
         client.stop();

@@ -1,7 +1,7 @@
 //! The adversary's scenario for lab 3.
 
 use super::clients::{Clients, SETTLE_MS};
-use crate::check::ok;
+use crate::check::{DESIGN, ok};
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -19,14 +19,13 @@ use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
 
-const DESIGN: &str = "the course's design";
 /// The size of the cluster for each seed.
 const SIZES: [u8; 10] = [3, 5, 3, 3, 4, 3, 3, 5, 3, 3];
 const MAX_OPERATION_MS: u128 = 40;
 /// The reference needs three: the request, its forward, and nothing else from the service.
 const MAX_CALLS_PER_OPERATION: u64 = 10;
 
-struct Game {
+struct Attack {
     cluster: Cluster,
     adversary: Adversary,
     clients: Clients,
@@ -65,52 +64,36 @@ pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
         if has_snapshots {
             milestones.extend([Action::SnapshotTaken, Action::SnapshotWrite, Action::SnapshotInstalled]);
         }
-        let (restarting, repeats) = (cluster.clone(), seed.is_multiple_of(2));
-        let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
-        let adversary = Adversary::new(
-            &cluster.sim,
-            Target {
-                groups: vec![cluster.all()],
-                milestones,
-                election: Some(Action::CoordElected),
-                restart,
-                repeats,
-            },
-        );
-        let conduct = Rc::new(RefCell::new(Conduct::new(kv::Limits {
-            waiting: limits.waiting,
-            no_quorum: limits.no_quorum,
-        })));
+        let restarter = cluster.clone();
+        let repeats = seed.is_multiple_of(2);
+        let restart = Some(Box::new(move |server| restarter.start_server(server)) as _);
+        let election = Some(Action::CoordElected);
+        let target = Target { groups: vec![cluster.all()], milestones, election, restart, repeats };
+        let adversary = Adversary::new(&cluster.sim, target);
+        let conduct = Conduct::new(kv::Limits { waiting: limits.waiting, no_quorum: limits.no_quorum });
+        let conduct = Rc::new(RefCell::new(conduct));
         let monitor = conduct.clone();
         adversary.monitor(Box::new(move |record| monitor.borrow_mut().observe(record)));
-        let clients = Clients::new(
-            &cluster.sim,
-            &adversary,
-            dice,
-            &cluster.counts.unanswered,
-            repeats,
-            &cluster.clients,
-        );
-        adversary
-            .clone()
-            .supervise(Box::pin(Game { cluster, adversary, clients, conduct, limits, repeats }.play()))
-            .await
+        let unanswered = &cluster.counts.unanswered;
+        let clients = Clients::new(&cluster.sim, &adversary, dice, unanswered, repeats, &cluster.clients);
+        let attack = Attack { cluster, adversary: adversary.clone(), clients, conduct, limits, repeats };
+        adversary.supervise(Box::pin(attack.play())).await
     })
 }
 
-impl Game {
+impl Attack {
     async fn play(self) -> ScenarioResult {
         self.cluster.await_ready().await?;
         for _ in 0..if self.limits.log_bytes.is_some() { 4 } else { 8 } {
-            let work = self.clients.start(&self.cluster.all(), true);
+            let workload = self.clients.start(&self.cluster.all(), true);
             self.send_single_requests(self.adversary.attack()).await;
             self.adversary.heal();
-            work.stop();
+            workload.stop();
             self.check_answers(&self.cluster.all()).await?;
-            work.finish(SETTLE_MS).await?;
+            workload.finish(SETTLE_MS).await?;
         }
         self.check_cost().await?;
-        self.check_rush().await?;
+        self.check_under_load().await?;
         if self.limits.log_bytes.is_none() && self.cluster.sim.seed().is_multiple_of(3) {
             self.lose_quorum().await
         } else {
@@ -121,20 +104,25 @@ impl Game {
     /// Checks the time, the calls and the disk space that operations take, and that the servers then come to rest.
     async fn check_cost(&self) -> ScenarioResult {
         const OPERATIONS: u64 = 12;
-        let (cluster, all) = (&self.cluster, self.cluster.all());
+        let cluster = &self.cluster;
+        let servers = self.cluster.all();
         self.adversary.wait_ms(MAX_LATE_MS).await;
-        cluster.await_coordinator(&all).await?;
-        let mut client = self.clients.client(all.clone(), Duration::from_secs(60));
+        cluster.await_coordinator(&servers).await?;
+        let mut client = self.clients.client(servers.clone(), Duration::from_secs(60));
         ok("get a", client.get("a").await)?;
-        let nodes: Vec<Node> =
-            all.iter().map(|server| Node::Server(*server)).chain([client.host.recorder().node()]).collect();
+        let nodes: Vec<Node> = servers
+            .iter()
+            .map(|server| Node::Server(*server))
+            .chain([client.host.recorder().node()])
+            .collect();
         let calls = || nodes.iter().map(|node| cluster.sim.sent_by(*node, SERVICE).rpcs).sum::<u64>();
-        let (began, before) = (cluster.sim.now(), calls());
+        let start = cluster.sim.now();
+        let before = calls();
         for count in 0..OPERATIONS / 2 {
             ok("put a", client.put("a", &count.to_string()).await)?;
             ok("get a", client.get("a").await)?;
         }
-        let ms = (cluster.sim.now() - began).as_millis() / u128::from(OPERATIONS);
+        let ms = (cluster.sim.now() - start).as_millis() / u128::from(OPERATIONS);
         self.adversary.wait_ms(500).await;
         let calls = calls() - before;
         client.stop();
@@ -147,36 +135,36 @@ impl Game {
                 format!(
                     "Each should take at most {MAX_OPERATION_MS} ms, one request and one forward. Idle servers should not call each other."
                 ),
-                cluster.witnesses(&all),
+                cluster.witnesses(&servers),
             ));
         }
         Ok(())
     }
 
     /// Checks that reads and snapshots do not have to wait for a moment without requests.
-    async fn check_rush(&self) -> ScenarioResult {
+    async fn check_under_load(&self) -> ScenarioResult {
         const MAX_READ_MS: u128 = 1_000;
-        let (cluster, all) = (&self.cluster, self.cluster.all());
+        let cluster = &self.cluster;
+        let servers = self.cluster.all();
         if self.limits.waiting < 100 {
             return Ok(());
         }
-        let coordinator = cluster.await_coordinator(&all).await?;
+        let coordinator = cluster.await_coordinator(&servers).await?;
         let mut readers = [(); 2].map(|()| self.clients.client(vec![coordinator], Duration::from_secs(60)));
         cluster.sim.links(&Link::reliable().with_fixed_delay(10));
-        let (reads, are_writes) =
-            (Cell::new(0), self.limits.log_bytes.is_some() || self.clients.dice.percent(50));
+        let reads = Cell::new(0);
+        let uses_writes = self.limits.log_bytes.is_some() || self.clients.dice.percent(50);
         let writes = async {
-            let began = cluster.sim.now();
+            let start = cluster.sim.now();
             for count in 0.. {
                 let is_needed = reads.get() < 2 || (self.limits.log_bytes.is_some() && count < 60);
-                if !is_needed || (cluster.sim.now() - began).as_millis() > MAX_READ_MS {
+                if !is_needed || (cluster.sim.now() - start).as_millis() > MAX_READ_MS {
                     break;
                 }
-                let (key, value) = (format!("k{}", count % 3), format!("{count:<60}"));
-                self.send_once(
-                    coordinator,
-                    if are_writes { KvCall::Put { key, value } } else { KvCall::Get { key } },
-                );
+                let key = format!("k{}", count % 3);
+                let value = format!("{count:<60}");
+                let call = if uses_writes { KvCall::Put { key, value } } else { KvCall::Get { key } };
+                self.send_once(coordinator, call);
                 self.adversary.wait_ms(9).await;
                 self.check_logs()?;
             }
@@ -205,7 +193,8 @@ impl Game {
 
     /// Sends a request from a client of its own that does not retry, and so believes the server's answer.
     fn send_once(&self, to: Server, call: KvCall) {
-        let (client, request) = (self.cluster.raw_client(), format!("for `{call}`"));
+        let client = self.cluster.raw_client();
+        let request = format!("for `{call}`");
         let task = async move {
             let request = client.invoke(call);
             client.complete(&request, &client.send(&request, to, 5_000).await);
@@ -228,11 +217,12 @@ impl Game {
     }
 
     fn check_logs(&self) -> ScenarioResult {
-        let (cluster, all) = (&self.cluster, self.cluster.all());
+        let cluster = &self.cluster;
+        let servers = self.cluster.all();
         let Some(limit) = self.limits.log_bytes else { return Ok(()) };
-        for (id, server) in all.iter().filter_map(|id| Some((*id, cluster.server(*id)?))) {
-            let (bytes, allowed) =
-                (server.raft().live_bytes(), 8 * limit + 2 * server.raft().snapshot_bytes());
+        for (id, server) in servers.iter().filter_map(|id| Some((*id, cluster.server(*id)?))) {
+            let bytes = server.raft().live_bytes();
+            let allowed = 8 * limit + 2 * server.raft().snapshot_bytes();
             if bytes > allowed {
                 let history =
                     cluster.counts.snapshot_history.borrow().describe(id, server.raft().state().commit_index);
@@ -253,9 +243,8 @@ impl Game {
     /// Checks that the requests that wait at these servers are answered soon after they agree on a coordinator.
     async fn check_answers(&self, servers: &[Server]) -> ScenarioResult {
         let coordinator = self.cluster.await_coordinator(servers).await?;
-        let (agreed_ns, term) = (self.cluster.sim.now().as_nanos() as u64, || {
-            self.cluster.server(coordinator).map(|server| server.raft().get_state())
-        });
+        let agreed_ns = self.cluster.sim.now().as_nanos() as u64;
+        let term = || self.cluster.server(coordinator).map(|server| server.raft().get_state());
         let before = term();
         let oldest = || {
             servers
@@ -277,66 +266,67 @@ impl Game {
 
     /// The coordinator fails for good. Its successor must take over the requests that wait at the other servers.
     async fn lose_coordinator(&self) -> ScenarioResult {
-        let (cluster, all) = (&self.cluster, self.cluster.all());
-        let old = cluster.await_coordinator(&all).await?;
-        let (work, others) = (self.clients.start(&all, false), cluster.others(&[old]));
+        let cluster = &self.cluster;
+        let servers = self.cluster.all();
+        let old_coordinator = cluster.await_coordinator(&servers).await?;
+        let workload = self.clients.start(&servers, false);
+        let others = cluster.others(&[old_coordinator]);
         self.adversary.sleep_ms(100).await;
-        self.adversary.disable(&[old]);
-        self.send_once(old, KvCall::Put { key: "late".to_owned(), value: "1".to_owned() });
-        self.send_once(old, KvCall::Get { key: "late".to_owned() });
+        self.adversary.disable(&[old_coordinator]);
+        self.send_once(old_coordinator, KvCall::Put { key: "late".to_owned(), value: "1".to_owned() });
+        self.send_once(old_coordinator, KvCall::Get { key: "late".to_owned() });
         self.check_answers(&others).await?;
         if self.clients.dice.percent(50) {
-            let mut client = self.clients.client([vec![old], others].concat(), Duration::from_secs(20));
+            let mut client =
+                self.clients.client([vec![old_coordinator], others].concat(), Duration::from_secs(20));
             ok("get late", client.get("late").await)?;
             client.stop();
         }
         self.adversary.heal();
-        self.check_answers(&all).await?;
+        self.check_answers(&servers).await?;
         self.adversary.await_tasks(SETTLE_MS).await?;
-        work.finish(SETTLE_MS).await
+        workload.finish(SETTLE_MS).await
     }
 
     /// No server has a quorum for a long time. Clients must notice that, and notice when it is over.
     async fn lose_quorum(&self) -> ScenarioResult {
-        let (cluster, all) = (&self.cluster, self.cluster.all());
-        let mut client = self.clients.client(all.clone(), Duration::from_secs(120));
+        let cluster = &self.cluster;
+        let servers = self.cluster.all();
+        let mut client = self.clients.client(servers.clone(), Duration::from_secs(120));
         ok("get a", client.get("a").await)?;
-        self.adversary.isolate(&all);
+        self.adversary.isolate(&servers);
         self.adversary.wait_ms(2_000).await;
-        let (node, returned) = (client.host.recorder().node(), cluster.counts.available.borrow().len());
+        let node = client.host.recorder().node();
+        let available_before = cluster.counts.available.borrow().len();
         let outage = async {
             self.adversary.check_steady_state(48_000, "no server had a quorum").await?;
             let unavailable = self.conduct.borrow().unavailable.iter().len();
-            let mistaken = cluster.counts.available.borrow()[returned..].to_vec();
+            let marked_available = cluster.counts.available.borrow()[available_before..].to_vec();
             self.adversary.heal();
-            if unavailable > 0 && mistaken.is_empty() {
+            if unavailable > 0 && marked_available.is_empty() {
                 return Ok(());
             }
-            let sentence = if mistaken.is_empty() {
+            let recorded = if marked_available.is_empty() {
                 "no server as unavailable".to_owned()
             } else {
-                format!("{} as available again", mistaken[0])
+                format!("{} as available again", marked_available[0])
             };
             Err(unmet(
                 DESIGN,
-                format!("While no server had a quorum, {node} recorded {sentence}."),
+                format!("While no server had a quorum, {node} recorded {recorded}."),
                 "It should record `Unavailable` when a server has no quorum, and `Available` only when that server is ready.",
-                cluster.witnesses(&all),
+                cluster.witnesses(&servers),
             ))
         };
         let (result, ()) = try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
         ok("put a outage", result)?;
-        let avoided = || {
-            self.conduct
-                .borrow()
-                .unavailable
-                .iter()
-                .map(|((_, server), at)| (*server, *at))
-                .collect::<Vec<_>>()
+        let still_unavailable = || {
+            let conduct = self.conduct.borrow();
+            conduct.unavailable.iter().map(|((_, server), at)| (*server, *at)).collect::<Vec<_>>()
         };
-        self.adversary.wait_until(10_000, &|| avoided().is_empty()).await;
-        if let [(_, at), ..] = avoided()[..] {
-            let servers: Vec<_> = avoided().into_iter().map(|(server, _)| server).collect();
+        self.adversary.wait_until(10_000, &|| still_unavailable().is_empty()).await;
+        if let [(_, at), ..] = still_unavailable()[..] {
+            let servers: Vec<_> = still_unavailable().into_iter().map(|(server, _)| server).collect();
             return Err(unmet(
                 DESIGN,
                 format!(

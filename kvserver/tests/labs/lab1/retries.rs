@@ -1,43 +1,46 @@
 //! Lab 1: requests that are refused, or retried after other clients have written.
 
-use crate::check::{check_value, ok};
+use crate::check::{check_value, ok, unmet_design};
 use crate::harness::simulate_lone;
 use crate::lone::SERVER;
 use crate::setup::Setup;
 use futures::future::join;
 use kvclient::protocol::{KvCall, SERVICE};
 use kvclient::{KvError, Patience};
-use scenario::{Run, unmet};
+use scenario::Run;
 use std::time::Duration;
 
-pub(super) fn others_write(seed: u64) -> Run {
+pub(super) fn retry_after_other_write(seed: u64) -> Run {
     simulate_lone(seed, Setup::new("lab1_09_retry_after_other_write", 1), async |lone| {
-        let mut one = lone.client(Patience::default());
+        let mut client = lone.client(Patience::default());
         let mut other = lone.client(Patience::default());
-        ok("put a 1", one.put("a", "1").await)?;
-        let (node, key, text) = (one.host.recorder().node(), || "a".to_owned(), str::to_owned);
+        ok("put a 1", client.put("a", "1").await)?;
+        let node = client.host.recorder().node();
+        let key = || "a".to_owned();
+        let text = str::to_owned;
         // Each of these would have a different effect if it were executed again. For example, the swap would find the
         // value that the other client wrote.
-        for (call, written) in [
+        for (call, value) in [
             (KvCall::Cas { key: key(), from: text("2"), to: text("3") }, "2"),
             (KvCall::Delete { key: key() }, "4"),
             (KvCall::Put { key: key(), value: text("5") }, "6"),
         ] {
             lone.sim.link(SERVER.into(), node, |link| link.lose_replies = 1_000);
-            let (what, write) = (call.to_string(), format!("put a {written}"));
-            let meanwhile = async {
+            let description = call.to_string();
+            let write = format!("put a {value}");
+            let other_write = async {
                 lone.sleep_ms(100).await;
-                let result = other.put("a", written).await;
+                let result = other.put("a", value).await;
                 lone.sleep_ms(500).await;
                 lone.sim.link(SERVER.into(), node, |link| link.lose_replies = 0);
                 result
             };
-            let (repeated, result) = join(one.operate(call), meanwhile).await;
+            let (retry_result, result) = join(client.operate(call), other_write).await;
             ok(&write, result)?;
-            ok(&what, repeated)?;
-            check_value("get a", &ok("get a", other.get("a").await)?, written)?;
+            ok(&description, retry_result)?;
+            check_value("get a", &ok("get a", other.get("a").await)?, value)?;
         }
-        one.stop();
+        client.stop();
         other.stop();
         Ok(())
     })
@@ -57,38 +60,34 @@ pub(super) fn refused(seed: u64) -> Run {
         ok("get a", client.get("a").await)?;
         lone.refuse_all();
         let node = client.host.recorder().node();
-        let mut said = String::new();
+        let mut last_result = String::new();
         for _ in 0..PUTS {
             let before = lone.sim.sent_by(node, SERVICE).rpcs;
             let result = client.put("a", "1").await;
-            let asked = lone.sim.sent_by(node, SERVICE).rpcs - before;
-            if asked > MAX_REQUESTS {
-                return Err(unmet(
-                    "the course's design",
+            let requests = lone.sim.sent_by(node, SERVICE).rpcs - before;
+            if requests > MAX_REQUESTS {
+                return Err(unmet_design(
                     format!(
-                        "A server immediately refused every attempt at a put, and its client sent {asked} requests \
+                        "A server immediately refused every attempt at a put, and its client sent {requests} requests \
                          within 5 s."
                     ),
                     "It should wait for `patience.pause` between attempts. Otherwise it adds load to a server that \
                      is already overloaded.",
-                    Vec::new(),
                 ));
             }
             if matches!(result, Err(KvError::NoQuorum { .. })) {
                 client.stop();
                 return Ok(());
             }
-            said = result.map_or_else(|why| why.to_string(), |()| "success".to_owned());
+            last_result = result.map_or_else(|error| error.to_string(), |()| "success".to_owned());
         }
-        Err(unmet(
-            "the course's design",
+        Err(unmet_design(
             format!(
                 "The server refused every attempt at {PUTS} consecutive puts without executing them, but the result \
-                 of each put was: {said}."
+                 of each put was: {last_result}."
             ),
             "The client should report that the put did not take effect. Only then can the calling program \
              safely submit it as a new operation.",
-            Vec::new(),
         ))
     })
 }

@@ -1,6 +1,6 @@
 //! Lab 3A: which servers clients choose, and how many messages clients and servers send.
 
-use crate::check::ok;
+use crate::check::{ok, unmet_design};
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -24,44 +24,42 @@ const MAX_CALLS: u64 = 3_000;
 pub(super) fn no_flood(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_23_no_flood", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        cluster.await_coordinator(&servers).await?;
         check_idle_traffic(&cluster).await?;
-        let mut client = cluster.client(all[0]);
+        let mut client = cluster.client(servers[0]);
         ok("get a", client.get("a").await)?;
-        for server in &all {
+        for server in &servers {
             cluster.isolate(*server);
         }
         let node = client.host.recorder().node();
         let before = cluster.sim.sent_by(node, SERVICE).rpcs;
-        let healing = async {
+        let heal = async {
             cluster.sleep_ms(10_000).await;
-            cluster.sim.heal_all(&all);
+            cluster.sim.heal_all(&servers);
             cluster.sim.sent_by(node, SERVICE).rpcs - before
         };
-        let begin = cluster.sim.now();
-        let put = async { (client.put("a", "1").await, (cluster.sim.now() - begin).as_millis()) };
-        let ((result, waited), asked) = join(put, healing).await;
-        if let Err(why) = result {
-            return Err(unmet(
-                "the course's design",
+        let start = cluster.sim.now();
+        let put = async { (client.put("a", "1").await, (cluster.sim.now() - start).as_millis()) };
+        let ((result, elapsed_ms), calls) = join(put, heal).await;
+        if let Err(error) = result {
+            return Err(unmet_design(
                 format!(
-                    "No server had a quorum for 10 s, and a client gave up on its put after {waited} ms, having been refused by {} of \
-                     the 3 servers: {why}.",
+                    "No server had a quorum for 10 s, and a client gave up on its put after {elapsed_ms} ms, having been refused by {} of \
+                     the 3 servers: {error}.",
                     BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len()
                 ),
                 "It should keep retrying until its 60 s timeout expires, because the servers regain a quorum after \
                  10 s.",
-                Vec::new(),
             ));
         }
         client.stop();
-        if asked <= MAX_CALLS {
+        if calls <= MAX_CALLS {
             return check_long_total_outage(&cluster).await;
         }
         Err(unmet(
             "the course's design, ServerRejoin",
-            format!("No server had a quorum for 10 s, and a client called the servers {asked} times."),
+            format!("No server had a quorum for 10 s, and a client called the servers {calls} times."),
             "It should wait at least `patience.pause` between attempts, and between checks to see whether a server \
              is back.",
             Vec::new(),
@@ -71,75 +69,75 @@ pub(super) fn no_flood(seed: u64) -> Run {
 
 /// Checks that a client gets through after all servers have refused it several times.
 async fn check_long_total_outage(cluster: &Cluster) -> ScenarioResult {
-    let all = cluster.all();
-    let mut client = cluster.client(all[0]);
-    all.iter().for_each(|server| cluster.isolate(*server));
-    let healing = async {
+    let servers = cluster.all();
+    let mut client = cluster.client(servers[0]);
+    servers.iter().for_each(|server| cluster.isolate(*server));
+    let heal = async {
         cluster.sleep_ms(20_000).await;
-        cluster.sim.heal_all(&all);
+        cluster.sim.heal_all(&servers);
     };
-    ok("put a 2", join(client.put("a", "2"), healing).await.0)?;
+    ok("put a 2", join(client.put("a", "2"), heal).await.0)?;
     client.stop();
     Ok(())
 }
 
 /// Checks that servers exchange only Raft messages when there are no client requests.
 async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
-    let all = cluster.all();
+    let servers = cluster.all();
     let sent =
-        || all.iter().map(|server| cluster.sim.sent_by(Node::Server(*server), SERVICE).rpcs).sum::<u64>();
+        || servers.iter().map(|server| cluster.sim.sent_by(Node::Server(*server), SERVICE).rpcs).sum::<u64>();
     let before = sent();
     cluster.sleep_ms(1_000).await;
-    let announced = sent() - before;
-    if announced <= MAX_ANNOUNCEMENTS {
+    let announcements = sent() - before;
+    if announcements <= MAX_ANNOUNCEMENTS {
         return Ok(());
     }
     Err(unmet(
         "the course's design, server_join",
         format!(
-            "Three servers already knew their coordinator, but still sent each other {announced} announcements \
+            "Three servers already knew their coordinator, but still sent each other {announcements} announcements \
              within 1 s."
         ),
         "A server should stop announcing itself once the others have received the announcement or it knows of a \
          coordinator.",
-        cluster.witnesses(&all),
+        cluster.witnesses(&servers),
     ))
 }
 
 /// A get takes longer than this if the client sends it to a server without a quorum, which refuses it after 3 s.
 const MAX_GET_MS: u128 = 2_500;
 
-pub(super) fn passed_over(seed: u64) -> Run {
+pub(super) fn unavailable_server_skipped(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_24_unavailable_server_skipped", 5), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let cut = cluster.others(&[coordinator])[0];
-        let mut client = cluster.client(cut);
+        let isolated = cluster.others(&[coordinator])[0];
+        let mut client = cluster.client(isolated);
         let node = client.host.recorder().node();
-        cluster.isolate(cut);
+        cluster.isolate(isolated);
         ok("put a 1", client.put("a", "1").await)?;
         // Disconnect the client from the server that last responded to it, five times over.
         for _ in 0..5 {
-            let known = cluster.counts.unavailable.borrow().contains(&cut);
+            let knows_isolated = cluster.counts.unavailable.borrow().contains(&isolated);
             let silent = cluster.counts.last_target.get().unwrap_or(coordinator);
             cluster.sim.link(node, silent.into(), |link| link.cut = true);
             let before = cluster.sim.now();
             ok("get a", client.get("a").await)?;
-            let waited = (cluster.sim.now() - before).as_millis();
+            let elapsed_ms = (cluster.sim.now() - before).as_millis();
             cluster.sim.link(node, silent.into(), |link| link.cut = false);
             // If the client has marked the disconnected server as unavailable, this gives it time to notice that it is
             // back.
             cluster.sleep_ms(2_000).await;
-            if known && waited > MAX_GET_MS {
+            if knows_isolated && elapsed_ms > MAX_GET_MS {
                 return Err(unmet(
                     "the course's design, ServerFail",
                     format!(
-                        "A client knew that {cut} was cut off and could not reach {silent}. Its get took \
-                         {waited} ms."
+                        "A client knew that {isolated} was cut off and could not reach {silent}. Its get took \
+                         {elapsed_ms} ms."
                     ),
                     "Three other servers respond immediately. The client should switch to one of them and stick \
                      with it.",
-                    cluster.witnesses(&[cut]),
+                    cluster.witnesses(&[isolated]),
                 ));
             }
         }
@@ -154,8 +152,8 @@ pub(super) fn busy(seed: u64) -> Run {
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let asked = cluster.others(&[coordinator])[0];
-        let mut clients: Vec<_> = (0..5).map(|_| cluster.client(asked)).collect();
+        let server = cluster.others(&[coordinator])[0];
+        let mut clients: Vec<_> = (0..5).map(|_| cluster.client(server)).collect();
         // Until the next coordinator is elected, only one request may wait at each server.
         cluster.crash(coordinator);
         let puts = clients.iter_mut().map(|client| client.put("a", "1"));
@@ -163,12 +161,12 @@ pub(super) fn busy(seed: u64) -> Run {
             ok("put a 1", result)?;
         }
         clients.into_iter().for_each(|client| client.stop());
-        let Some(noted) = cluster.counts.unavailable.borrow().first().copied() else { return Ok(()) };
+        let Some(server) = cluster.counts.unavailable.borrow().first().copied() else { return Ok(()) };
         Err(unmet(
             "the course's design, ServerFail",
-            format!("{noted} was overloaded with requests, and a client recorded it as unavailable."),
+            format!("{server} was overloaded with requests, and a client recorded it as unavailable."),
             "A server is unavailable only if it reports that there is no quorum. A busy server can be tried again.",
-            cluster.witnesses(&[noted]),
+            cluster.witnesses(&[server]),
         ))
     })
 }
@@ -180,24 +178,26 @@ pub(super) fn two_reads(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_28_two_reads", 3), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let (mut first, mut second) = (cluster.client(coordinator), cluster.client(coordinator));
+        let mut first = cluster.client(coordinator);
+        let mut second = cluster.client(coordinator);
         ok("put a 1", first.put("a", "1").await)?;
-        let mut chance = cluster.sim.stream("pauses");
+        let mut rng = cluster.sim.stream("pauses");
         for _ in 0..20 {
             // The second get arrives while the first one is waiting, and no other request follows.
-            let (pause, before) = (chance.draw(0..=3), cluster.sim.now());
-            let later = async {
+            let pause = rng.draw(0..=3);
+            let before = cluster.sim.now();
+            let second_get = async {
                 cluster.sleep_ms(pause).await;
                 second.get("a").await
             };
-            let (one, other) = join(first.get("a"), later).await;
-            ok("get a", one)?;
-            ok("get a", other)?;
-            let waited = (cluster.sim.now() - before).as_millis();
-            if waited > MAX_READ_MS {
+            let (first_result, second_result) = join(first.get("a"), second_get).await;
+            ok("get a", first_result)?;
+            ok("get a", second_result)?;
+            let elapsed_ms = (cluster.sim.now() - before).as_millis();
+            if elapsed_ms > MAX_READ_MS {
                 return Err(unmet(
                     "thesis §6.4",
-                    format!("Two clients read concurrently, and one of them waited {waited} ms."),
+                    format!("Two clients read concurrently, and one of them waited {elapsed_ms} ms."),
                     "A read that arrives during a heartbeat round belongs to the next round, which should start as \
                      soon as the current one ends.",
                     cluster.witnesses(&[coordinator]),
@@ -216,32 +216,26 @@ pub(super) fn two_reads(seed: u64) -> Run {
 async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
     const WRITES: u64 = 60;
     const INTERVAL_MS: u64 = 9;
-    let all = cluster.all();
-    let coordinator = cluster.await_coordinator(&all).await?;
+    let servers = cluster.all();
+    let coordinator = cluster.await_coordinator(&servers).await?;
     cluster.sim.links(&Link::reliable().with_fixed_delay(10));
     let has_read = &Cell::new(false);
-    let once = async |call| {
-        let client = cluster.raw_client();
-        let request = client.invoke(call);
-        let response = client.send(&request, coordinator, 5_000).await;
-        client.complete(&request, &response);
-        client.stop();
-    };
     let write = async |n: u64| {
         cluster.sleep_ms(n * INTERVAL_MS).await;
         let is_needed = !has_read.get();
         if is_needed {
-            once(KvCall::Put { key: format!("w{n}"), value: "x".to_owned() }).await;
+            let put = KvCall::Put { key: format!("w{n}"), value: "x".to_owned() };
+            cluster.send_once(coordinator, put, 5_000).await;
         }
         is_needed
     };
     let read = async {
         cluster.sleep_ms(2 * INTERVAL_MS).await;
-        once(KvCall::Get { key: "a".to_owned() }).await;
+        cluster.send_once(coordinator, KvCall::Get { key: "a".to_owned() }, 5_000).await;
         has_read.set(true);
     };
-    let (written, ()) = join(join_all((0..WRITES).map(write)), read).await;
-    if written.contains(&false) || cluster.coordinator_among(&all) != Some(coordinator) {
+    let (was_needed, ()) = join(join_all((0..WRITES).map(write)), read).await;
+    if was_needed.contains(&false) || cluster.coordinator_among(&servers) != Some(coordinator) {
         return Ok(());
     }
     Err(unmet(
@@ -262,25 +256,27 @@ const MAX_REPEATED_READ_MS: u64 = 300;
 
 /// Loses the heartbeats that would confirm a read. Nothing else happens that could confirm it.
 async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
-    let (all, reader, mut chance) =
-        (cluster.all(), cluster.raw_client(), cluster.sim.stream("lost heartbeats"));
+    let servers = cluster.all();
+    let reader = cluster.raw_client();
+    let mut rng = cluster.sim.stream("lost heartbeats");
     for _ in 0..6 {
-        cluster.sleep_ms(chance.draw(200..=500)).await;
-        let coordinator = cluster.await_coordinator(&all).await?;
+        cluster.sleep_ms(rng.draw(200..=500)).await;
+        let coordinator = cluster.await_coordinator(&servers).await?;
         cluster.others(&[coordinator]).into_iter().for_each(|other| cluster.sim.cut(coordinator, other));
-        let (get, before) = (reader.invoke(KvCall::Get { key: "a".to_owned() }), cluster.sim.now());
+        let get = reader.invoke(KvCall::Get { key: "a".to_owned() });
+        let before = cluster.sim.now();
         let heal = async {
             cluster.sleep_ms(10).await;
-            cluster.sim.heal_all(&all);
+            cluster.sim.heal_all(&servers);
         };
         let (response, ()) = join(reader.send(&get, coordinator, 5_000), heal).await;
         reader.complete(&get, &response);
-        let waited = (cluster.sim.now() - before).as_millis() as u64;
-        if waited > MAX_REPEATED_READ_MS && cluster.coordinator_among(&all) == Some(coordinator) {
+        let elapsed_ms = (cluster.sim.now() - before).as_millis() as u64;
+        if elapsed_ms > MAX_REPEATED_READ_MS && cluster.coordinator_among(&servers) == Some(coordinator) {
             return Err(unmet(
                 "thesis §6.4",
                 format!(
-                    "The messages of {coordinator} were lost for 10 ms, and a read at that moment took {waited} ms."
+                    "The messages of {coordinator} were lost for 10 ms, and a read at that moment took {elapsed_ms} ms."
                 ),
                 "The next heartbeats should have confirmed the read, so every heartbeat must carry the number of the \
                  current round.",
@@ -298,27 +294,28 @@ const OUTAGES_MS: [u64; 4] = [0, 0, 0, 40_000];
 /// Cuts off the server that a client uses, again and again. The client must notice every time that it is back.
 pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> ScenarioResult {
     cluster.heal_all();
-    let all = cluster.all();
-    let mut client = cluster.client(cluster.await_coordinator(&all).await?);
+    let servers = cluster.all();
+    let mut client = cluster.client(cluster.await_coordinator(&servers).await?);
     for (round, outage_ms) in OUTAGES_MS.into_iter().enumerate() {
         ok("put a 6", client.put("a", "6").await)?;
-        let cut = cluster.counts.last_target.get().unwrap_or(all[0]);
+        let isolated = cluster.counts.last_target.get().unwrap_or(servers[0]);
         cluster.counts.unavailable.take();
         cluster.counts.available.take();
-        cluster.isolate(cut);
+        cluster.isolate(isolated);
         ok("put a 7", client.put("a", "7").await)?;
         cluster.sleep_ms(outage_ms).await;
-        cluster.sim.heal_all(&all);
+        cluster.sim.heal_all(&servers);
         // A client may poll less often as an outage goes on.
-        let (limit_ms, mut waited_ms) = (4_000 + outage_ms, 0);
-        while cluster.counts.unavailable.borrow().contains(&cut)
-            && !cluster.counts.available.borrow().contains(&cut)
+        let limit_ms = 4_000 + outage_ms;
+        let mut waited_ms = 0;
+        while cluster.counts.unavailable.borrow().contains(&isolated)
+            && !cluster.counts.available.borrow().contains(&isolated)
         {
             if waited_ms >= limit_ms {
                 return Err(unmet(
                     "the course's design, ServerRejoin",
                     format!(
-                        "{cut} was reconnected {} s ago, but its client has not recorded it as available. {}",
+                        "{isolated} was reconnected {} s ago, but its client has not recorded it as available. {}",
                         limit_ms / 1_000,
                         match outage_ms {
                             0 => format!("This was the client's outage number {}.", round + 1),
@@ -329,14 +326,14 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
                         }
                     ),
                     "A client should keep polling an unavailable server, however long and however often it is gone.",
-                    cluster.witnesses(&[cut]),
+                    cluster.witnesses(&[isolated]),
                 ));
             }
             cluster.sleep_ms(100).await;
             waited_ms += 100;
         }
         if round == 0 {
-            check_server_is_used_again(cluster, &mut client, cut).await?;
+            check_server_is_used_again(cluster, &mut client, isolated).await?;
         }
     }
     client.stop();
@@ -350,19 +347,18 @@ async fn check_server_is_used_again(
     server: Server,
 ) -> ScenarioResult {
     let node = client.host.recorder().node();
-    let set_cut = |cut| {
-        cluster
-            .others(&[server])
-            .into_iter()
-            .for_each(|other| cluster.sim.link(node, other.into(), |link| link.cut = cut));
+    let set_cut = |is_cut| {
+        for other in cluster.others(&[server]) {
+            cluster.sim.link(node, other.into(), |link| link.cut = is_cut);
+        }
     };
     set_cut(true);
     let result = client.put("a", "8").await;
     set_cut(false);
-    result.map_err(|why| {
+    result.map_err(|error| {
         unmet(
             "the course's design, ServerRejoin",
-            format!("{server} had been unavailable and was back, but a client that could reach no other server failed: {why}."),
+            format!("{server} had been unavailable and was back, but a client that could reach no other server failed: {error}."),
             format!("When it recorded {server} as available, it should also have stopped skipping that server."),
             cluster.witnesses(&[server]),
         )

@@ -24,23 +24,23 @@ const MAX_ANNOUNCEMENTS_WITH_COORDINATOR: u64 = 20;
 /// The time limit for a response that involves no other server.
 const MAX_RESPONSE_MS: u64 = 100;
 
-pub(super) fn alone(seed: u64) -> Run {
+pub(super) fn single_server(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_29_single_server", 1), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let mut client = cluster.client(all[0]);
+        let servers = cluster.all();
+        let mut client = cluster.client(servers[0]);
         for n in 0..20 {
             let before = cluster.sim.now();
             ok("append a", client.append("a", &n.to_string()).await)?;
             ok("get a", client.get("a").await)?;
-            let waited = (cluster.sim.now() - before).as_millis();
-            if waited > MAX_ALONE_MS {
+            let elapsed_ms = (cluster.sim.now() - before).as_millis();
+            if elapsed_ms > MAX_ALONE_MS {
                 return Err(unmet(
                     "§5.3",
-                    format!("A single-server cluster took {waited} ms to complete an append and a get."),
+                    format!("A single-server cluster took {elapsed_ms} ms to complete an append and a get."),
                     "The server is a majority by itself, so its proposals can be committed and executed before \
                      `propose` returns.",
-                    cluster.witnesses(&all),
+                    cluster.witnesses(&servers),
                 ));
             }
         }
@@ -59,37 +59,37 @@ pub(super) async fn check_read_latency(cluster: &Cluster, client: &mut Client) -
     for _ in 0..100 {
         ok("get a", client.get("a").await)?;
     }
-    let waited = (cluster.sim.now() - before).as_millis();
-    if waited <= MAX_READS_MS {
+    let elapsed_ms = (cluster.sim.now() - before).as_millis();
+    if elapsed_ms <= MAX_READS_MS {
         return Ok(());
     }
     Err(unmet(
         "thesis §6.4",
-        format!("A hundred consecutive gets took {waited} ms."),
+        format!("A hundred consecutive gets took {elapsed_ms} ms."),
         "A get that arrives while no round is in progress should start one immediately instead of waiting \
          for the next heartbeat.",
         cluster.witnesses(&cluster.all()),
     ))
 }
 
-pub(super) fn waits_for_others(seed: u64) -> Run {
+pub(super) fn server_starts_first(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_30_server_starts_first", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let first = all[0];
-        all.iter().for_each(|server| cluster.crash(*server));
+        let servers = cluster.all();
+        let first = servers[0];
+        servers.iter().for_each(|server| cluster.crash(*server));
         // Calls to a server that is down fail at once, as they do when its machine refuses connections.
         cluster.sim.links(&Link { failure_ns: 0..=200_000, ..Link::reliable() });
         cluster.start_server(first);
         let sent = || cluster.sim.sent_by(Node::Server(first), SERVICE).rpcs;
         let before = sent();
         cluster.sleep_ms(5_000).await;
-        let announced = sent() - before;
-        if announced > MAX_ANNOUNCEMENTS_WHILE_WAITING {
+        let announcements = sent() - before;
+        if announcements > MAX_ANNOUNCEMENTS_WHILE_WAITING {
             return Err(unmet(
                 "the course's design, server_join",
                 format!(
-                    "{first} waited 5 s for two servers that were down, and called them {announced} times."
+                    "{first} waited 5 s for two servers that were down, and called them {announcements} times."
                 ),
                 "It should wait for `limits.pause` between announcements to the same server.",
                 cluster.witnesses(&[first]),
@@ -97,24 +97,24 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
         }
         cluster.sim.links(&Link::reliable());
         // Two servers are a quorum, so there is no need to keep calling the one that is still down.
-        cluster.start_server(all[1]);
-        cluster.await_coordinator(&all[..2]).await?;
+        cluster.start_server(servers[1]);
+        cluster.await_coordinator(&servers[..2]).await?;
         let before = sent();
         cluster.sleep_ms(1_000).await;
-        let announced = sent() - before;
-        if announced > MAX_ANNOUNCEMENTS_WITH_COORDINATOR {
+        let announcements = sent() - before;
+        if announcements > MAX_ANNOUNCEMENTS_WITH_COORDINATOR {
             return Err(unmet(
                 "the course's design, server_join",
                 format!(
-                    "{first} knows of a coordinator, but still called {} {announced} times within 1 s.",
-                    all[2]
+                    "{first} knows of a coordinator, but still called {} {announcements} times within 1 s.",
+                    servers[2]
                 ),
                 "A server should stop announcing itself once it knows of a coordinator.",
                 cluster.witnesses(&[first]),
             ));
         }
-        cluster.start_server(all[2]);
-        cluster.await_coordinator(&all).await?;
+        cluster.start_server(servers[2]);
+        cluster.await_coordinator(&servers).await?;
         let mut client = cluster.client(first);
         ok("put a 1", client.put("a", "1").await)?;
         client.stop();
@@ -122,13 +122,13 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
     })
 }
 
-pub(super) fn read_anywhere(seed: u64) -> Run {
+pub(super) fn read_at_follower(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_31_read_at_follower", 3), async |cluster: Cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         for other in cluster.others(&[coordinator]) {
             let Some(server) = cluster.server(other) else { continue };
-            let answer =
+            let actual =
                 match select(pin!(server.raft().read()), pin!(cluster.sleep_ms(MAX_RESPONSE_MS))).await {
                     Either::Left((Ok(_), _)) => "accepted the read".to_owned(),
                     Either::Left((Err(ProposeError::NotLeader(NotLeader { leader })), _))
@@ -136,12 +136,12 @@ pub(super) fn read_anywhere(seed: u64) -> Run {
                     {
                         continue;
                     }
-                    Either::Left((Err(why), _)) => format!("returned only this error: {why}"),
+                    Either::Left((Err(error), _)) => format!("returned only this error: {error}"),
                     Either::Right(_) => format!("did not respond within {MAX_RESPONSE_MS} ms"),
                 };
             return Err(unmet(
                 "thesis §6.4",
-                format!("{other}, a follower of {coordinator}, received a read request and {answer}."),
+                format!("{other}, a follower of {coordinator}, received a read request and {actual}."),
                 format!("It should immediately return {coordinator} as the leader."),
                 cluster.witnesses(&[other]),
             ));
@@ -156,8 +156,8 @@ pub(super) fn read_anywhere(seed: u64) -> Run {
 pub(super) fn two_servers(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_32_two_servers", 2), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        for unreachable in &all {
+        let servers = cluster.all();
+        for unreachable in &servers {
             let mut client = cluster.client(*unreachable);
             let node = client.host.recorder().node();
             cluster.sim.link(node, (*unreachable).into(), |link| link.cut = true);
@@ -172,27 +172,27 @@ pub(super) fn two_servers(seed: u64) -> Run {
 /// A write or a get through a follower takes four messages.
 const MAX_FORWARD_MS: u128 = 500;
 
-pub(super) fn far_apart(seed: u64) -> Run {
+pub(super) fn slow_network(seed: u64) -> Run {
     let link = Link { delay_ns: 12_000_000..=15_000_000, ..Link::reliable() };
     simulate(seed, Setup { link, ..Setup::new("lab3a_33_slow_network", 3) }, async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let through = cluster.others(&[coordinator])[0];
-        let mut client = cluster.client(through);
+        let follower = cluster.others(&[coordinator])[0];
+        let mut client = cluster.client(follower);
         for n in 0..10 {
             let before = cluster.sim.now();
             ok("append a", client.append("a", &n.to_string()).await)?;
             ok("get a", client.get("a").await)?;
-            let waited = (cluster.sim.now() - before).as_millis();
-            if waited > MAX_FORWARD_MS {
+            let elapsed_ms = (cluster.sim.now() - before).as_millis();
+            if elapsed_ms > MAX_FORWARD_MS {
                 return Err(unmet(
                     "the course's design",
                     format!(
-                        "Messages took at most 15 ms, but an append and a get through {through} took \
-                         {waited} ms."
+                        "Messages took at most 15 ms, but an append and a get through {follower} took \
+                         {elapsed_ms} ms."
                     ),
                     "A server that forwards a request should wait for the response instead of starting over.",
-                    cluster.witnesses(&[through, coordinator]),
+                    cluster.witnesses(&[follower, coordinator]),
                 ));
             }
         }

@@ -15,63 +15,65 @@ use std::time::Duration;
 pub(super) fn unavailable(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_05_client_switches_server", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
         let mut client = cluster.client(cluster.others(&[coordinator])[0]);
         ok("put a 1", client.put("a", "1").await)?;
         // Cut off the server that the client used last.
-        let cut = cluster.counts.last_target.get().unwrap_or(coordinator);
-        cluster.isolate(cut);
+        let isolated = cluster.counts.last_target.get().unwrap_or(coordinator);
+        cluster.isolate(isolated);
         let before = cluster.sim.now();
         // A second client also finds the server unavailable, and stops before it is back. That client must not record
         // anything afterwards.
-        let mut brief = cluster.client(cut);
-        let (result, of_brief) = join(client.put("a", "2"), brief.put("b", "1")).await;
-        let waited = (cluster.sim.now() - before).as_millis();
+        let mut second_client = cluster.client(isolated);
+        let (result, second_result) = join(client.put("a", "2"), second_client.put("b", "1")).await;
+        let elapsed_ms = (cluster.sim.now() - before).as_millis();
         ok("put a 2", result)?;
-        ok("put b 1", of_brief)?;
-        brief.stop();
-        if !cluster.counts.unavailable.borrow().contains(&cut) || waited > 4_500 {
+        ok("put b 1", second_result)?;
+        second_client.stop();
+        if !cluster.counts.unavailable.borrow().contains(&isolated) || elapsed_ms > 4_500 {
             return Err(unmet(
                 "the course's design, ServerFail",
                 format!(
-                    "{cut} was cut off from the other servers. Its client's put succeeded after {waited} \
-                     ms, but the client did not record {cut} as unavailable."
+                    "{isolated} was cut off from the other servers. Its client's put succeeded after {elapsed_ms} \
+                     ms, but the client did not record {isolated} as unavailable."
                 ),
                 format!(
-                    "{cut} should report within 4 s that there is no quorum; the client should then record \
+                    "{isolated} should report within 4 s that there is no quorum; the client should then record \
                      Unavailable and use another server."
                 ),
-                cluster.witnesses(&[cut]),
+                cluster.witnesses(&[isolated]),
             ));
         }
         check_value("get a", &ok("get a", client.get("a").await)?, "2")?;
         cluster.sleep_ms(1_000).await;
-        if cluster.counts.available.borrow().contains(&cut) {
+        if cluster.counts.available.borrow().contains(&isolated) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
-                format!("{cut} is still cut off, but its client recorded it as available again."),
+                format!("{isolated} is still cut off, but its client recorded it as available again."),
                 "A server is available when its status shows that it has joined and knows of a coordinator.",
-                cluster.witnesses(&[cut]),
+                cluster.witnesses(&[isolated]),
             ));
         }
-        cluster.sim.heal_all(&all);
+        cluster.sim.heal_all(&servers);
         cluster.sleep_ms(4_000).await;
         ok("put a 3", client.put("a", "3").await)?;
-        if !cluster.counts.available.borrow().contains(&cut) {
+        if !cluster.counts.available.borrow().contains(&isolated) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
-                format!("{cut} was reconnected 4 s ago, but its client has not recorded it as available."),
+                format!(
+                    "{isolated} was reconnected 4 s ago, but its client has not recorded it as available."
+                ),
                 "A client should periodically check whether an unavailable server is back, and record Available \
                  when it is.",
-                cluster.witnesses(&[cut]),
+                cluster.witnesses(&[isolated]),
             ));
         }
         client.stop();
         // A crashed server does not respond at all. Its client must switch to another server in this case too.
-        let mut client = cluster.client(cut);
+        let mut client = cluster.client(isolated);
         ok("put a 4", client.put("a", "4").await)?;
-        cluster.crash(cluster.counts.last_target.get().unwrap_or(cut));
+        cluster.crash(cluster.counts.last_target.get().unwrap_or(isolated));
         ok("put a 5", client.put("a", "5").await)?;
         check_value("get a", &ok("get a", client.get("a").await)?, "5")?;
         client.stop();
@@ -90,35 +92,29 @@ fn get(key: &str) -> KvCall {
 pub(super) fn minority(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_06_minority", 5), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let old = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let old = cluster.await_coordinator(&servers).await?;
         let mut client = cluster.client(cluster.others(&[old])[1]);
         ok("put a 1", client.put("a", "1").await)?;
-        let small_clusters = [old, cluster.others(&[old])[0]];
-        let many = cluster.others(&small_clusters);
-        cluster.sim.partition(&all, &[&small_clusters, &many]);
+        let minority = [old, cluster.others(&[old])[0]];
+        let majority = cluster.others(&minority);
+        cluster.sim.partition(&servers, &[&minority, &majority]);
         // Both servers in the minority receive writes and a read, while the majority carries on.
-        let asking = async {
+        let requests = async {
             // Rule K4 checks that they do not report success: two of five servers cannot commit writes or confirm
             // reads.
-            for (server, call) in [
-                (small_clusters[0], put("a", "few")),
-                (small_clusters[1], get("a")),
-                (small_clusters[1], put("b", "few")),
-            ] {
-                let raw = cluster.raw_client();
-                let request = raw.invoke(call);
-                let response = raw.send(&request, server, 3_600).await;
-                raw.complete(&request, &response);
-                raw.stop();
+            for (server, call) in
+                [(minority[0], put("a", "few")), (minority[1], get("a")), (minority[1], put("b", "few"))]
+            {
+                cluster.send_once(server, call, 3_600).await;
             }
         };
-        let ((), result) = join(asking, client.put("a", "2")).await;
+        let ((), result) = join(requests, client.put("a", "2")).await;
         ok("put a 2", result)?;
-        cluster.sim.heal_all(&all);
-        let why = "The server has been reconnected, so it should follow the others' coordinator and forward \
+        cluster.sim.heal_all(&servers);
+        let expected = "The server has been reconnected, so it should follow the others' coordinator and forward \
             requests to it.";
-        expect_success(&cluster, small_clusters[0], put("c", "healed"), 3_000, why).await?;
+        expect_success(&cluster, minority[0], put("c", "healed"), 3_000, expected).await?;
         client.stop();
         Ok(())
     })
@@ -127,43 +123,38 @@ pub(super) fn minority(seed: u64) -> Run {
 /// Sends a request once to one server, and checks that it succeeds within this time.
 async fn expect_success(
     cluster: &Cluster,
-    through: Server,
+    server: Server,
     call: KvCall,
     within_ms: u64,
-    why: &str,
+    expected: &str,
 ) -> ScenarioResult {
-    let raw = cluster.raw_client();
-    let request = raw.invoke(call);
-    let response = raw.send(&request, through, within_ms).await;
-    raw.complete(&request, &response);
-    raw.stop();
+    let response = cluster.send_once(server, call.clone(), within_ms).await;
     if matches!(response, Some(Response::Done(_))) {
         return Ok(());
     }
     Err(unmet(
         "the course's design",
         format!(
-            "`{}`, sent once to {through} with a {within_ms} ms timeout, was {}.",
-            request.call,
+            "`{call}`, sent once to {server} with a {within_ms} ms timeout, was {}.",
             describe(response.as_ref())
         ),
-        why,
+        expected,
         cluster.witnesses(&cluster.all()),
     ))
 }
 
-pub(super) fn single_shot(seed: u64) -> Run {
+pub(super) fn request_waits_for_election(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_07_request_waits_for_election", 5), async |cluster| {
         cluster.await_ready().await?;
-        let why = "Four of five servers are running. They should elect a coordinator, and the request \
+        let expected = "Four of five servers are running. They should elect a coordinator, and the request \
             should wait for it.";
         for round in 0..3 {
             let old = cluster.await_coordinator(&cluster.all()).await?;
             cluster.crash(old);
-            let asked = cluster.others(&[old])[round];
+            let follower = cluster.others(&[old])[round];
             // The others have missed a few heartbeats, but have not elected another coordinator yet.
             cluster.sleep_ms(150).await;
-            expect_success(&cluster, asked, put("a", &round.to_string()), 3_500, why).await?;
+            expect_success(&cluster, follower, put("a", &round.to_string()), 3_500, expected).await?;
             cluster.start_server(old);
         }
         Ok(())
@@ -173,30 +164,27 @@ pub(super) fn single_shot(seed: u64) -> Run {
 pub(super) fn no_quorum(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_08_no_quorum", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
         for other in cluster.others(&[coordinator]) {
             cluster.crash(other);
         }
         // This put stays in the log and may still be committed, so its outcome is unknown.
         let patience = Patience { operation: Duration::from_millis(3_030), ..Patience::default() };
-        let mut short = cluster.client_with(coordinator, patience);
-        let _ = short.put("short", "1").await;
-        short.stop();
+        let mut impatient = cluster.client_with(coordinator, patience);
+        let _ = impatient.put("short", "1").await;
+        impatient.stop();
         for call in [put("lost", "1"), get("lost")] {
-            let raw = cluster.raw_client();
-            let request = raw.invoke(call);
             let before = cluster.sim.now();
-            let response = raw.send(&request, coordinator, 10_000).await;
-            let waited = (cluster.sim.now() - before).as_millis();
-            raw.complete(&request, &response);
-            raw.stop();
-            if waited > 4_000 || !matches!(response, Some(Response::Refused { why: Refusal::NoQuorum, .. })) {
+            let response = cluster.send_once(coordinator, call.clone(), 10_000).await;
+            let elapsed_ms = (cluster.sim.now() - before).as_millis();
+            if elapsed_ms > 4_000
+                || !matches!(response, Some(Response::Refused { why: Refusal::NoQuorum, .. }))
+            {
                 return Err(unmet(
                     "the course's design",
                     format!(
-                        "Only {coordinator} is running; `{}` was {} after {waited} ms.",
-                        request.call,
+                        "Only {coordinator} is running; `{call}` was {} after {elapsed_ms} ms.",
                         describe(response.as_ref())
                     ),
                     "It has no quorum, and should report that within 4 s.",
@@ -209,8 +197,8 @@ pub(super) fn no_quorum(seed: u64) -> Run {
         let _ = late.get("lost").await;
         late.stop();
         cluster.heal_all();
-        let why = "All servers are running again.";
-        expect_success(&cluster, coordinator, put("a", "2"), 3_500, why).await?;
+        let expected = "All servers are running again.";
+        expect_success(&cluster, coordinator, put("a", "2"), 3_500, expected).await?;
         let mut client = cluster.client(coordinator);
         for key in ["short", "lost"] {
             ok("get", client.get(key).await)?;
@@ -225,71 +213,76 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
     let setup = Setup { limits: Limits { waiting: 10, ..setup.limits }, ..setup };
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
-        let asked = cluster.all()[0];
-        for other in cluster.others(&[asked]) {
+        let server = cluster.all()[0];
+        for other in cluster.others(&[server]) {
             cluster.crash(other);
         }
         cluster.sleep_ms(1_500).await;
-        let asking = (0..30).map(|n| {
-            let (raw, sim) = (cluster.raw_client(), cluster.sim.clone());
+        let requests = (0..30).map(|n| {
+            let raw_client = cluster.raw_client();
+            let sim = cluster.sim.clone();
             async move {
-                let request = raw.invoke(put(&format!("k{n}"), "x"));
+                let request = raw_client.invoke(put(&format!("k{n}"), "x"));
                 let before = sim.now();
-                let response = raw.send(&request, asked, 10_000).await;
-                raw.complete(&request, &response);
-                raw.stop();
+                let response = raw_client.send(&request, server, 10_000).await;
+                raw_client.complete(&request, &response);
+                raw_client.stop();
                 let busy = matches!(response, Some(Response::Refused { why: Refusal::Busy, .. }));
                 (busy, (sim.now() - before).as_millis())
             }
         });
-        let answers = futures::future::join_all(asking).await;
-        let at_once = answers.iter().filter(|(busy, waited)| *busy && *waited < 100).count();
-        if at_once == 20 {
+        let responses = futures::future::join_all(requests).await;
+        let refused_at_once =
+            responses.iter().filter(|(busy, elapsed_ms)| *busy && *elapsed_ms < 100).count();
+        if refused_at_once == 20 {
             cluster.heal_all();
             cluster.await_coordinator(&cluster.all()).await?;
-            let why = "All servers are running again, and no other request is waiting here.";
-            return expect_success(&cluster, asked, put("a", "1"), 3_500, why).await;
+            let expected = "All servers are running again, and no other request is waiting here.";
+            return expect_success(&cluster, server, put("a", "1"), 3_500, expected).await;
         }
         Err(unmet(
             "the course's design",
             format!(
-                "30 requests arrived at {asked} simultaneously, but only 10 are allowed to wait. Within 100 ms it \
-                 refused {at_once} because too many were waiting."
+                "30 requests arrived at {server} simultaneously, but only 10 are allowed to wait. Within 100 ms it \
+                 refused {refused_at_once} because too many were waiting."
             ),
             "There is no coordinator, so 10 requests should wait and 20 should be refused immediately.",
-            cluster.witnesses(&[asked]),
+            cluster.witnesses(&[server]),
         ))
     })
+}
+
+/// Waits until these servers have a coordinator, and repairs the network shortly afterwards.
+async fn heal_after_election(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
+    let election = cluster.await_coordinator(servers).await;
+    cluster.sleep_ms(100).await;
+    cluster.sim.heal_all(&cluster.all());
+    election.map(drop)
 }
 
 pub(super) fn coordinator_changes(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_11_coordinator_changes", 5), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
+        let servers = cluster.all();
         let mut expected = String::new();
-        let mut client = cluster.client(all[0]);
+        let mut client = cluster.client(servers[0]);
         ok("get a", client.get("a").await)?;
         for round in 0..3 {
-            let old = cluster.await_coordinator(&all).await?;
+            let old = cluster.await_coordinator(&servers).await?;
             let others = cluster.others(&[old]);
             // The old coordinator receives requests from the others, but its messages do not reach them, so it cannot
             // commit.
             for other in &others {
                 cluster.sim.cut(old, *other);
             }
-            let why = "A new coordinator is elected within 2 s, and the server holding the request should forward \
+            let reason = "A new coordinator is elected within 2 s, and the server holding the request should forward \
                 it to that coordinator.";
             let append = KvCall::Append { key: "a".to_owned(), value: format!("{round},") };
-            let forwarded = expect_success(&cluster, others[round], append, 3_500, why);
+            let forwarded = expect_success(&cluster, others[round], append, 3_500, reason);
             // A get waits at the old coordinator, which cannot confirm that it is still the leader.
-            let waiting = expect_success(&cluster, old, get("b"), 3_500, why);
-            let healing = async {
-                let elected = cluster.await_coordinator(&others).await;
-                cluster.sleep_ms(100).await;
-                cluster.sim.heal_all(&all);
-                elected
-            };
-            let (forwarded, waiting, elected) = join3(forwarded, waiting, healing).await;
+            let waiting = expect_success(&cluster, old, get("b"), 3_500, reason);
+            let heal = heal_after_election(&cluster, &others);
+            let (forwarded, waiting, elected) = join3(forwarded, waiting, heal).await;
             elected?;
             forwarded?;
             waiting?;
@@ -302,60 +295,51 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
     })
 }
 
-pub(super) fn handed_on(seed: u64) -> Run {
+pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_21_pending_requests_taken_over", 5), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let old = cluster.await_coordinator(&all).await?;
+        let servers = cluster.all();
+        let old = cluster.await_coordinator(&servers).await?;
         let others = cluster.others(&[old]);
         // The coordinator receives requests from the others, but its messages do not reach them, so it cannot commit.
         for other in &others {
             cluster.sim.cut(old, *other);
         }
-        let why = "The server should learn of the new coordinator, and forward the requests that it could not \
+        let expected = "The server should learn of the new coordinator, and forward the requests that it could not \
              complete itself.";
-        let asking = join3(
-            expect_success(&cluster, old, put("a", "1"), 3_500, why),
-            expect_success(&cluster, old, get("b"), 3_500, why),
-            expect_success(&cluster, old, get("c"), 3_500, why),
+        let requests = join3(
+            expect_success(&cluster, old, put("a", "1"), 3_500, expected),
+            expect_success(&cluster, old, get("b"), 3_500, expected),
+            expect_success(&cluster, old, get("c"), 3_500, expected),
         );
-        let healing = async {
-            let elected = cluster.await_coordinator(&others).await;
-            cluster.sleep_ms(100).await;
-            cluster.sim.heal_all(&all);
-            elected
-        };
-        let ((write, read, another), elected) = join(asking, healing).await;
+        let heal = heal_after_election(&cluster, &others);
+        let ((write, read, second_read), elected) = join(requests, heal).await;
         elected?;
         write?;
         read?;
-        another?;
-        let old = cluster.await_coordinator(&all).await?;
-        let asked = cluster.others(&[old])[0];
+        second_read?;
+        let old = cluster.await_coordinator(&servers).await?;
+        let follower = cluster.others(&[old])[0];
         cluster.sim.pause(old);
-        let why = "The coordinator is paused without warning. A new one is elected within 2 s, and servers that \
+        let expected = "The coordinator is paused without warning. A new one is elected within 2 s, and servers that \
             forwarded requests to the old coordinator should forward them to the new one.";
-        expect_success(&cluster, asked, put("a", "2"), 3_500, why).await?;
+        expect_success(&cluster, follower, put("a", "2"), 3_500, expected).await?;
         cluster.sim.resume(old);
         cluster.sleep_ms(500).await;
         Ok(())
     })
 }
 
-pub(super) fn lost_answer(seed: u64) -> Run {
+pub(super) fn lost_forward_reply(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_22_lost_forward_reply", 3), async |cluster| {
         cluster.await_ready().await?;
-        let all = cluster.all();
-        let coordinator = cluster.await_coordinator(&all).await?;
-        let asked = cluster.others(&[coordinator])[0];
+        let servers = cluster.all();
+        let coordinator = cluster.await_coordinator(&servers).await?;
+        let follower = cluster.others(&[coordinator])[0];
         // The coordinator receives and executes the forwarded request, but its reply is lost.
-        cluster.sim.cut(coordinator, asked);
-        let raw = cluster.raw_client();
-        let request = raw.invoke(put("a", "1"));
-        let response = raw.send(&request, asked, 3_600).await;
-        raw.complete(&request, &response);
-        raw.stop();
-        cluster.sim.heal_all(&all);
+        cluster.sim.cut(coordinator, follower);
+        cluster.send_once(follower, put("a", "1"), 3_600).await;
+        cluster.sim.heal_all(&servers);
         // Rule K6 checks the result: if the client reports a failure, no read may return the value.
         let mut client = cluster.client(coordinator);
         ok("get a", client.get("a").await)?;
@@ -364,32 +348,32 @@ pub(super) fn lost_answer(seed: u64) -> Run {
     })
 }
 
-pub(super) fn no_loops(seed: u64) -> Run {
-    let stranger = Server(4);
-    let setup = Setup { scripted: Some(stranger), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
+pub(super) fn no_forwarding_loops(seed: u64) -> Run {
+    let scripted = Server(4);
+    let setup = Setup { scripted: Some(scripted), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let asked = cluster.others(&[coordinator])[0];
-        let raw = cluster.raw_client();
-        let request = raw.invoke(put("a", "1"));
-        let response = cluster.forward_as(stranger, asked, &request).await;
+        let follower = cluster.others(&[coordinator])[0];
+        let raw_client = cluster.raw_client();
+        let request = raw_client.invoke(put("a", "1"));
+        let response = cluster.forward_as(scripted, follower, &request).await;
         let forwards = cluster.counts.forwards.borrow().get(&request.op).copied().unwrap_or(0);
-        raw.complete(&request, &response);
-        raw.stop();
+        raw_client.complete(&request, &response);
+        raw_client.stop();
         if forwards == 1 && matches!(response, Some(Response::Refused { .. })) {
             return Ok(());
         }
         Err(unmet(
             "the course's design",
             format!(
-                "A put was forwarded to {asked}, which is not the coordinator. It was {}, after {forwards} \
+                "A put was forwarded to {follower}, which is not the coordinator. It was {}, after {forwards} \
                  forwards in total.",
                 describe(response.as_ref())
             ),
             "A server that is not the coordinator should refuse a forwarded request. The server that received it \
              from the client then retries.",
-            cluster.witnesses(&[asked]),
+            cluster.witnesses(&[follower]),
         ))
     })
 }

@@ -15,8 +15,8 @@ const MAX_PASSES: u64 = 20;
 pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
     for (count, per_segment, shape) in [(1, 400, "in one segment"), (200, 2, "in 200 segments")] {
         let segments = long_log(count, per_segment);
-        let (batches, bytes) =
-            (count * per_segment, segments.iter().map(|one| one.bytes.len() as u64).sum::<u64>());
+        let batches = count * per_segment;
+        let bytes = segments.iter().map(|segment| segment.bytes.len() as u64).sum::<u64>();
         let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
         let mut log = Recovery::new(&mut accept);
         let measure = async {
@@ -25,10 +25,10 @@ pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
             let _ = recover(segments.into_iter(), &mut log);
             (batches_read() - before.0, total_allocated() - before.1)
         };
-        let (read, allocated) = disk.sim.on(Server(1).into(), measure).await;
-        let (cost, remedy) = if read > MAX_PASSES * batches {
+        let (reads, allocated) = disk.sim.on(Server(1).into(), measure).await;
+        let (cost, remedy) = if reads > MAX_PASSES * batches {
             (
-                format!("read a batch {read} times"),
+                format!("read a batch {reads} times"),
                 "Read each batch where the last one ends, without searching for it.",
             )
         } else if allocated > MAX_PASSES * bytes {

@@ -26,18 +26,16 @@ pub(super) struct RecoveryResult {
 
 /// Returns random commands for one batch.
 pub(super) fn random_commands(
-    chance: &mut Stream,
+    rng: &mut Stream,
     count: RangeInclusive<u64>,
     bytes: RangeInclusive<u64>,
 ) -> Vec<Vec<u8>> {
-    (0..chance.draw(count))
-        .map(|_| vec![chance.draw(0..=255) as u8; chance.draw(bytes.clone()) as usize])
-        .collect()
+    (0..rng.draw(count)).map(|_| vec![rng.draw(0..=255) as u8; rng.draw(bytes.clone()) as usize]).collect()
 }
 
 /// Returns a segment's bytes as a mutable slice.
-pub(super) fn segment_mut(left: &mut CrashImage, number: u64) -> &mut [u8] {
-    let segment = left.segments.iter_mut().find(|segment| segment.number == number);
+pub(super) fn segment_mut(image: &mut CrashImage, number: u64) -> &mut [u8] {
+    let segment = image.segments.iter_mut().find(|segment| segment.number == number);
     &mut segment.expect("the segment exists, because batches were written to it").bytes
 }
 
@@ -48,22 +46,22 @@ impl Disk {
     }
 
     /// Runs the student's recovery on this disk.
-    pub(super) async fn recover(&self, left: &CrashImage) -> RecoveryResult {
-        self.recover_rejecting(left, None).await
+    pub(super) async fn recover(&self, image: &CrashImage) -> RecoveryResult {
+        self.recover_rejecting(image, None).await
     }
 
     /// Checks that recovery fails if the kit does not understand the records in this intact batch.
     pub(super) async fn check_invalid_records(
         &self,
-        left: &CrashImage,
+        image: &CrashImage,
         batch: &WrittenBatch,
     ) -> ScenarioResult {
-        let recovered = self.recover_rejecting(left, Some(batch.number)).await;
+        let recovered = self.recover_rejecting(image, Some(batch.number)).await;
         if recovered.result.is_err() {
             return Ok(());
         }
         Err(wrong_data_failure(
-            left,
+            image,
             format!(
                 "{} is intact, but `accept` rejects its records. Recovery reports no damage, and ends the log {}.",
                 describe_batch(batch),
@@ -74,17 +72,17 @@ impl Disk {
     }
 
     /// Runs the student's recovery. The records in batch number `invalid` are rejected.
-    async fn recover_rejecting(&self, left: &CrashImage, invalid: Option<u64>) -> RecoveryResult {
-        let segments = left.segments.clone().into_iter();
+    async fn recover_rejecting(&self, image: &CrashImage, invalid: Option<u64>) -> RecoveryResult {
+        let segments = image.segments.clone().into_iter();
         let mut accepted = Vec::new();
-        let mut take = |_: &Segment, batch: &Batch<'_>| {
+        let mut accept = |_: &Segment, batch: &Batch<'_>| {
             if invalid == Some(batch.number) {
                 return Err("the batch contains an unknown kind of record".into());
             }
             accepted.push((batch.number, batch.records.to_vec()));
             Ok(())
         };
-        let mut log = Recovery::new(&mut take);
+        let mut log = Recovery::new(&mut accept);
         let result = self.sim.on(Server(1).into(), async { recover(segments, &mut log) }).await;
         let tail = log.tail;
         RecoveryResult { accepted, result, tail }
@@ -92,69 +90,70 @@ impl Disk {
 }
 
 impl RecoveryResult {
-    /// Checks the recovery of a log whose only damage is the kind a crash can cause. `what` describes the event.
-    pub(super) fn check_crash_recovery(&self, left: &CrashImage, what: &str) -> ScenarioResult {
-        self.check_accepted_batches(left, what)?;
-        if let Err(Damage { segment, at, what: found }) = &self.result {
+    /// Checks the recovery of a log whose only damage is the kind a crash can cause. `event` describes what happened.
+    pub(super) fn check_crash_recovery(&self, image: &CrashImage, event: &str) -> ScenarioResult {
+        self.check_accepted_batches(image, event)?;
+        if let Err(Damage { segment, at, what: problem }) = &self.result {
             return Err(rejected_log_failure(
-                left,
-                format!("{what}. Recovery reports damage in segment {segment}, byte {at}: {found}."),
-                self.describe_continuation(left),
+                image,
+                format!("{event}. Recovery reports damage in segment {segment}, byte {at}: {problem}."),
+                self.describe_continuation(image),
             ));
         }
-        let confirmed = left.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
+        let confirmed = image.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
         if let Some(confirmed) = confirmed.filter(|confirmed| self.last_accepted() < *confirmed) {
             return Err(wrong_data_failure(
-                left,
+                image,
                 format!(
-                    "{what}. Recovery ends the log {}, even though batch {confirmed} was acknowledged.",
+                    "{event}. Recovery ends the log {}, even though batch {confirmed} was acknowledged.",
                     self.describe_end()
                 ),
                 "It should keep that batch: a completed sync covered it, so the server may have \
                  acknowledged it to others.",
             ));
         }
-        self.check_can_resume(left, what)
+        self.check_can_resume(image, event)
     }
 
     /// Describes how the log continues after the accepted batches.
-    fn describe_continuation(&self, left: &CrashImage) -> String {
-        let Some(next) = left.written.iter().find(|batch| batch.number > self.last_accepted()) else {
+    fn describe_continuation(&self, image: &CrashImage) -> String {
+        let Some(next) = image.written.iter().find(|batch| batch.number > self.last_accepted()) else {
             return "There is no damage: every batch that was written is intact.".to_owned();
         };
-        let WrittenBatch { number, segment, begin, .. } = next;
-        if intact_batch(left, next).is_none() {
+        let WrittenBatch { number, segment, begin: start, .. } = next;
+        if intact_batch(image, next).is_none() {
             return format!(
                 "There is no damage: nothing on this disk shows that batch {number} was ever durable, so \
                  the log ends before it, as it can after any crash."
             );
         }
         let log = if self.accepted.is_empty() { "The log starts" } else { "The log continues" };
-        format!("{log} with batch {number}, which is intact: segment {segment}, byte {begin}.")
+        format!("{log} with batch {number}, which is intact: segment {segment}, byte {start}.")
     }
 
     /// Checks that the server will write its next batch where the next recovery looks for it, and that no valid batch
     /// will be erased.
-    fn check_can_resume(&self, left: &CrashImage, what: &str) -> ScenarioResult {
+    fn check_can_resume(&self, image: &CrashImage, event: &str) -> ScenarioResult {
         let Tail { segment, at, leftovers, .. } = &self.tail;
-        let mut accepted = left.written.iter().filter(|batch| batch.number <= self.last_accepted());
-        let holds =
-            |one: &&WrittenBatch, place: &usize| (one.begin..one.begin + one.bytes.len()).contains(place);
-        let mut in_tail = accepted.clone().filter(|one| one.segment == *segment);
-        let spoilt = in_tail.find(|one| leftovers.iter().any(|place| holds(one, place)));
-        if let Some(WrittenBatch { number, .. }) = spoilt {
+        let mut accepted = image.written.iter().filter(|batch| batch.number <= self.last_accepted());
+        let contains = |batch: &&WrittenBatch, offset: &usize| {
+            (batch.begin..batch.begin + batch.bytes.len()).contains(offset)
+        };
+        let mut in_tail = accepted.clone().filter(|batch| batch.segment == *segment);
+        let erased = in_tail.find(|batch| leftovers.iter().any(|offset| contains(batch, offset)));
+        if let Some(WrittenBatch { number, .. }) = erased {
             return Err(wrong_data_failure(
-                left,
-                format!("{what}. Recovery accepts batch {number}, but also lists it as a leftover."),
+                image,
+                format!("{event}. Recovery accepts batch {number}, but also lists it as a leftover."),
                 "The kit erases leftovers, so the list must contain only batches after the end of the log.",
             ));
         }
         let Some((last, batch)) =
-            accepted.next_back().and_then(|last| Some((last, intact_batch(left, last)?)))
+            accepted.next_back().and_then(|last| Some((last, intact_batch(image, last)?)))
         else {
             return Ok(());
         };
-        let (belongs, why) = if batch.continues() {
+        let (expected_tail, reason) = if batch.continues() {
             (
                 (last.segment + 1, HEAD),
                 "says that the log continues there, even if nothing has been written there yet",
@@ -165,35 +164,35 @@ impl RecoveryResult {
                 "ends there, and the next recovery looks for the next batch directly after it",
             )
         };
-        if belongs == (*segment, *at) {
+        if expected_tail == (*segment, *at) {
             return Ok(());
         }
         Err(wrong_data_failure(
-            left,
-            format!("{what}. Recovery sets `tail` to segment {segment}, byte {at}."),
+            image,
+            format!("{event}. Recovery sets `tail` to segment {segment}, byte {at}."),
             format!(
-                "It should be at segment {}, byte {}: batch {} {why}.",
-                belongs.0, belongs.1, last.number
+                "It should be at segment {}, byte {}: batch {} {reason}.",
+                expected_tail.0, expected_tail.1, last.number
             ),
         ))
     }
 
     /// Checks that the accepted batches are the first ones that were written, in order and without duplicates.
-    fn check_accepted_batches(&self, left: &CrashImage, what: &str) -> ScenarioResult {
-        let mut wanted = left.written.iter();
+    fn check_accepted_batches(&self, image: &CrashImage, event: &str) -> ScenarioResult {
+        let mut expected = image.written.iter();
         for (number, records) in &self.accepted {
-            let batch = wanted.next();
+            let batch = expected.next();
             if !batch.is_some_and(|batch| batch.number == *number && batch.bytes.ends_with(records)) {
                 let next = match batch {
                     None => "the log ends there".to_owned(),
-                    Some(batch) if intact_batch(left, batch).is_none() => {
+                    Some(batch) if intact_batch(image, batch).is_none() => {
                         format!("the next batch is {}, which is not intact", batch.number)
                     }
                     Some(batch) => format!("the next batch is {}", batch.number),
                 };
                 return Err(wrong_data_failure(
-                    left,
-                    format!("{what}. Recovery accepts batch {number}, which does not belong there: {next}."),
+                    image,
+                    format!("{event}. Recovery accepts batch {number}, which does not belong there: {next}."),
                     "It should accept each batch of the log exactly once, in numerical order, and nothing else.",
                 ));
             }
@@ -202,55 +201,63 @@ impl RecoveryResult {
     }
 
     /// Checks the recovery of a log in which one bit in this batch has flipped.
-    pub(super) fn check_damage_reported(&self, left: &CrashImage, batch: &WrittenBatch) -> ScenarioResult {
-        let WrittenBatch { number, segment, begin, .. } = batch;
-        let what = format!("A bit in batch {number} flipped");
-        let proves = |one: &&WrittenBatch| intact_batch(left, one).is_some_and(|one| one.durable >= *number);
-        let why = if let Some(later) = left.written.iter().find(proves) {
+    pub(super) fn check_damage_reported(&self, image: &CrashImage, batch: &WrittenBatch) -> ScenarioResult {
+        let WrittenBatch { number, segment, begin: start, .. } = batch;
+        let event = format!("A bit in batch {number} flipped");
+        let proves_durable =
+            |batch: &&WrittenBatch| intact_batch(image, batch).is_some_and(|batch| batch.durable >= *number);
+        let reason = if let Some(later) = image.written.iter().find(proves_durable) {
             format!(
                 "{} records that all batches up to {} were durable, so this is damage rather than an incomplete write.",
                 describe_batch(later),
-                intact_batch(left, later).map_or(*number, |later| later.durable)
+                intact_batch(image, later).map_or(*number, |later| later.durable)
             )
-        } else if left.written.first() == Some(batch) {
+        } else if image.written.first() == Some(batch) {
             "A log's first batch is always written before the server does anything else, so this is damage rather \
              than an incomplete write."
                 .to_owned()
         } else {
             // On disk, this is indistinguishable from an incomplete write.
-            let mut left = left.clone();
-            left.written.iter_mut().filter(|one| one.number >= *number).for_each(|one| one.synced = false);
-            return self.check_crash_recovery(&left, &what);
+            let mut image = image.clone();
+            image
+                .written
+                .iter_mut()
+                .filter(|batch| batch.number >= *number)
+                .for_each(|batch| batch.synced = false);
+            return self.check_crash_recovery(&image, &event);
         };
-        self.check_accepted_batches(left, &what)?;
+        self.check_accepted_batches(image, &event)?;
         match &self.result {
-            Err(damage) if (damage.segment, damage.at) == (*segment, *begin) => Ok(()),
+            Err(damage) if (damage.segment, damage.at) == (*segment, *start) => Ok(()),
             Err(damage) => Err(rejected_log_failure(
-                left,
-                format!("{what}. Recovery reports damage in segment {}, byte {}.", damage.segment, damage.at),
+                image,
                 format!(
-                    "It should report the location of the damaged batch: segment {segment}, byte {begin}."
+                    "{event}. Recovery reports damage in segment {}, byte {}.",
+                    damage.segment, damage.at
+                ),
+                format!(
+                    "It should report the location of the damaged batch: segment {segment}, byte {start}."
                 ),
             )),
             Ok(()) => Err(wrong_data_failure(
-                left,
-                format!("{what}. Recovery ends the log {} without reporting damage.", self.describe_end()),
-                why,
+                image,
+                format!("{event}. Recovery ends the log {} without reporting damage.", self.describe_end()),
+                reason,
             )),
         }
     }
 
     /// Checks the recovery of a log in which this segment and all later ones are missing.
-    pub(super) fn check_missing_segment(&self, left: &CrashImage, missing: u64) -> ScenarioResult {
-        let what = format!("Segment {missing} is missing");
-        self.check_accepted_batches(left, &what)?;
+    pub(super) fn check_missing_segment(&self, image: &CrashImage, missing: u64) -> ScenarioResult {
+        let event = format!("Segment {missing} is missing");
+        self.check_accepted_batches(image, &event)?;
         if self.result.is_err() {
             return Ok(());
         }
-        let last = left.written.iter().rfind(|batch| batch.segment < missing);
+        let last = image.written.iter().rfind(|batch| batch.segment < missing);
         Err(wrong_data_failure(
-            left,
-            format!("{what}. Recovery ends the log {} without reporting damage.", self.describe_end()),
+            image,
+            format!("{event}. Recovery ends the log {} without reporting damage.", self.describe_end()),
             format!(
                 "{} says that the log continues in segment {missing}.",
                 last.map_or_else(String::new, describe_batch)
@@ -259,13 +266,17 @@ impl RecoveryResult {
     }
 
     /// Resumes the log as a restarted server would.
-    pub(super) fn resume(&self, left: &CrashImage) -> Result<SimulatedLog, Expectation> {
-        SimulatedLog::resume(left, &self.tail, false).map_err(|why| {
+    pub(super) fn resume(&self, image: &CrashImage) -> Result<SimulatedLog, Expectation> {
+        SimulatedLog::resume(image, &self.tail, false).map_err(|error| {
             let sentence = format!(
-                "Recovery ends the log in segment {}, where the server cannot resume writing: {why}.",
+                "Recovery ends the log in segment {}, where the server cannot resume writing: {error}.",
                 self.tail.segment
             );
-            wrong_data_failure(left, sentence, "The log should end in the segment that holds its last batch.")
+            wrong_data_failure(
+                image,
+                sentence,
+                "The log should end in the segment that holds its last batch.",
+            )
         })
     }
 
@@ -275,12 +286,12 @@ impl RecoveryResult {
         first: &RecoveryResult,
         after: &CrashImage,
     ) -> ScenarioResult {
-        if let Err(Damage { segment, at, what }) = &self.result {
+        if let Err(Damage { segment, at, what: event }) = &self.result {
             return Err(wrong_data_failure(
                 after,
                 format!(
                     "A server resumed writing its log after a crash, and the next recovery found damage in segment \
-                     {segment}, byte {at}: {what}."
+                     {segment}, byte {at}: {event}."
                 ),
                 "Recovery should list ignored batches as leftovers. Otherwise they remain on disk past the new end \
                  of the log.",
@@ -288,30 +299,31 @@ impl RecoveryResult {
         }
         let new = after.written.iter().filter(|batch| batch.number > first.last_accepted());
         let new = new.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
-        let wanted: Vec<_> = first.accepted.iter().cloned().chain(new).collect();
-        if self.accepted == wanted {
+        let expected: Vec<_> = first.accepted.iter().cloned().chain(new).collect();
+        if self.accepted == expected {
             return Ok(());
         }
         let last = after.written.last().map_or(0, |batch| batch.number);
-        let went_on =
+        let prefix =
             format!("After a crash, a server extended its log up to batch {last}, and the next recovery");
-        Err(match self.accepted.iter().find(|batch| !wanted.contains(batch)) {
+        Err(match self.accepted.iter().find(|batch| !expected.contains(batch)) {
             Some((number, records)) => {
-                let is_it = |one: &Batch<'_>| one.number == *number && one.records == records;
-                let begin = after.segments.iter().find_map(|all| all.batches_after(HEAD).find(is_it));
-                let begin = begin.map_or(0, |batch| batch.begin);
+                let is_same = |batch: &Batch<'_>| batch.number == *number && batch.records == records;
+                let start =
+                    after.segments.iter().find_map(|segment| segment.batches_after(HEAD).find(is_same));
+                let start = start.map_or(0, |batch| batch.begin);
                 wrong_data_failure(
                     after,
-                    format!("{went_on} also accepted batch {number} from before the crash."),
+                    format!("{prefix} also accepted batch {number} from before the crash."),
                     format!(
-                        "The first recovery ignored this batch but did not list byte {begin} as a leftover, as it \
+                        "The first recovery ignored this batch but did not list byte {start} as a leftover, as it \
                          should have. The batch is therefore still on disk, and now follows a new one."
                     ),
                 )
             }
             None => wrong_data_failure(
                 after,
-                format!("{went_on} returned a log that ends {}.", self.describe_end()),
+                format!("{prefix} returned a log that ends {}.", self.describe_end()),
                 "It should contain every batch that the server wrote after the crash.",
             ),
         })
@@ -333,56 +345,61 @@ impl RecoveryResult {
 }
 
 /// Builds the failure for a recovery that loses data, or returns data that it should ignore.
-fn wrong_data_failure(left: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
-    rejected_log_failure(left, sentence, expected).losing_data()
+fn wrong_data_failure(image: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
+    rejected_log_failure(image, sentence, expected).losing_data()
 }
 
 /// Builds the failure for a recovery that rejects a valid log, which would keep the server from starting.
-fn rejected_log_failure(left: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
-    unmet(SOURCE, sentence, format!("{} {}", expected.into(), describe_disk(left)), Vec::new())
+fn rejected_log_failure(image: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
+    unmet(SOURCE, sentence, format!("{} {}", expected.into(), describe_disk(image)), Vec::new())
 }
 
 /// Returns the batch if it is intact on this disk.
-fn intact_batch<'a>(left: &'a CrashImage, batch: &WrittenBatch) -> Option<Batch<'a>> {
-    let segment = left.segments.iter().find(|segment| segment.number == batch.segment)?;
-    segment.batch_at(batch.begin).filter(|found| found.number == batch.number)
+fn intact_batch<'a>(image: &'a CrashImage, batch: &WrittenBatch) -> Option<Batch<'a>> {
+    let segment = image.segments.iter().find(|segment| segment.number == batch.segment)?;
+    segment.batch_at(batch.begin).filter(|candidate| candidate.number == batch.number)
 }
 
 /// Names a batch and its location, for the start of a sentence.
-fn describe_batch(WrittenBatch { number, segment, begin, .. }: &WrittenBatch) -> String {
-    format!("Batch {number} (segment {segment}, byte {begin})")
+fn describe_batch(WrittenBatch { number, segment, begin: start, .. }: &WrittenBatch) -> String {
+    format!("Batch {number} (segment {segment}, byte {start})")
 }
 
 /// Describes the content of a disk: "On the disk: segment 3 with batches 7 to 9 (damaged: 9)."
-fn describe_disk(left: &CrashImage) -> String {
-    let mut all: Vec<[Vec<u64>; 3]> = Vec::new();
-    for segment in &left.segments {
-        let written = || left.written.iter().filter(|batch| batch.segment == segment.number);
+fn describe_disk(image: &CrashImage) -> String {
+    let mut groups: Vec<[Vec<u64>; 3]> = Vec::new();
+    for segment in &image.segments {
+        let written = || image.written.iter().filter(|batch| batch.segment == segment.number);
         let batches: Vec<u64> = written().map(|batch| batch.number).collect();
-        let torn = written().filter(|batch| intact_batch(left, batch).is_none());
+        let torn = written().filter(|batch| intact_batch(image, batch).is_none());
         let torn: Vec<u64> = torn.map(|batch| batch.number).collect();
-        match all.last_mut() {
+        match groups.last_mut() {
             _ if batches.is_empty() => {}
             // Intact segments are listed together.
-            Some([segments, before, faults]) if faults.is_empty() && torn.is_empty() => {
+            Some([segments, earlier, damaged]) if damaged.is_empty() && torn.is_empty() => {
                 segments.push(segment.number);
-                before.extend(batches);
+                earlier.extend(batches);
             }
-            _ => all.push([vec![segment.number], batches, torn]),
+            _ => groups.push([vec![segment.number], batches, torn]),
         }
     }
-    let all = all.iter().map(|[segments, batches, torn]| {
+    let groups = groups.iter().map(|[segments, batches, torn]| {
         let torn =
             if torn.is_empty() { String::new() } else { format!(" (damaged: {})", format_ranges(torn)) };
-        let (s, es) = (if segments.len() > 1 { "s" } else { "" }, if batches.len() > 1 { "es" } else { "" });
-        format!("segment{s} {} with batch{es} {}{torn}", format_ranges(segments), format_ranges(batches))
+        let segment_plural = if segments.len() > 1 { "s" } else { "" };
+        let batch_plural = if batches.len() > 1 { "es" } else { "" };
+        format!(
+            "segment{segment_plural} {} with batch{batch_plural} {}{torn}",
+            format_ranges(segments),
+            format_ranges(batches)
+        )
     });
-    format!("On the disk: {}.", all.collect::<Vec<_>>().join("; "))
+    format!("On the disk: {}.", groups.collect::<Vec<_>>().join("; "))
 }
 
 /// Formats ascending numbers as ranges: "2, 5 to 10".
 fn format_ranges(numbers: &[u64]) -> String {
-    let spans = numbers.chunk_by(|one, next| one + 1 == *next).map(|span| match span {
+    let spans = numbers.chunk_by(|previous, next| previous + 1 == *next).map(|span| match span {
         [first, .., last] => format!("{first} to {last}"),
         span => span.iter().map(u64::to_string).collect(),
     });

@@ -5,7 +5,7 @@
 //! the test is reported as not judged.
 
 use super::servers::{Binaries, Cluster, TestError, TestResult, name, wait, while_trying_to};
-use super::{run_disk_scenario, specimen};
+use super::{new_log, run_disk_scenario};
 use labrpc::NotImplemented;
 use raft_wal::segment::{BATCH_HEADER_BYTES, HEAD, Segment};
 use scenario::{Abort, Ending, ExtraTest};
@@ -14,19 +14,19 @@ use std::path::{Path, PathBuf};
 
 /// Adds these tests to the others.
 pub(crate) fn with_processes(mut others: Vec<ExtraTest>) -> Vec<ExtraTest> {
-    let mut add = |name: &'static str, story: fn(&mut Cluster) -> TestResult| {
-        others.push((name.to_owned(), Box::new(move || run(name, story)) as _));
+    let mut add = |name: &'static str, test: fn(&mut Cluster) -> TestResult| {
+        others.push((name.to_owned(), Box::new(move || run(name, test)) as _));
     };
     add("lab5_servers_survive_kill_9", killed_leader);
     add("lab5_servers_survive_a_torn_log", torn_log);
     others
 }
 
-fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> Result<(), String> {
+fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> Result<(), String> {
     check_implemented()?;
     let result =
         Binaries::build().and_then(|programs| Cluster::start(programs, name)).and_then(|mut cluster| {
-            story(&mut cluster).and_then(|()| cluster.judge()).map_err(|stop| match stop {
+            test(&mut cluster).and_then(|()| cluster.judge()).map_err(|stop| match stop {
                 TestError::Failed(what) => TestError::Failed(format!(
                     "{what}\n  traces, logs and data are in {}",
                     cluster.folder.display()
@@ -50,7 +50,7 @@ fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> Result<(), String> 
 /// Fails immediately if recovery is not implemented, because building the servers takes minutes the first time.
 fn check_implemented() -> Result<(), String> {
     let run = run_disk_scenario("lab5_servers", 0, async |disk| {
-        let log = specimen(0, true);
+        let log = new_log(0, true);
         disk.recover(&log.power_cut(log.changes(), |_| true)).await;
         Ok(())
     });

@@ -29,18 +29,20 @@ pub(super) enum TestError {
 pub(super) type TestResult<T = ()> = Result<T, TestError>;
 
 /// Turns a system error into a message that names the failed step.
-pub(super) fn while_trying_to<E: std::fmt::Display>(what: &str) -> impl FnOnce(E) -> TestError + '_ {
-    move |why| TestError::NotJudged(format!("this machine cannot {what}: {why}"))
+pub(super) fn while_trying_to<E: std::fmt::Display>(description: &str) -> impl FnOnce(E) -> TestError + '_ {
+    move |error| TestError::NotJudged(format!("this machine cannot {description}: {error}"))
 }
 
 /// The directory that holds the server binaries, which are built on first use.
-pub(super) struct Binaries(PathBuf);
+pub(super) struct Binaries {
+    folder: PathBuf,
+}
 
 impl Binaries {
     /// Builds the binaries next to this test binary, with the same profile.
     pub(super) fn build() -> TestResult<Binaries> {
         let test = std::env::current_exe().map_err(while_trying_to("find this test program"))?;
-        let place = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
+        let profile_dir = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         // Cargo reuses what `cargo test` has built only if the whole workspace is selected, which decides the features,
         // and if the variables that describe this package are unset, which ring's build script watches.
@@ -53,23 +55,23 @@ impl Binaries {
                 cargo.env_remove(name);
             }
         }
-        cargo.arg("--target-dir").arg(place.parent().unwrap_or(place));
-        if place.ends_with("release") {
+        cargo.arg("--target-dir").arg(profile_dir.parent().unwrap_or(profile_dir));
+        if profile_dir.ends_with("release") {
             cargo.arg("--release");
         }
-        let built =
+        let build =
             cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../..")).stdin(Stdio::null()).output();
-        let built = built.map_err(while_trying_to("start cargo"))?;
-        let output = String::from_utf8_lossy(&built.stderr).into_owned();
-        if built.status.success() {
-            Ok(Binaries(place.to_owned()))
+        let build = build.map_err(while_trying_to("start cargo"))?;
+        let output = String::from_utf8_lossy(&build.stderr).into_owned();
+        if build.status.success() {
+            Ok(Binaries { folder: profile_dir.to_owned() })
         } else {
             Err(while_trying_to("build the servers")(output))
         }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.0.join(name).with_extension(std::env::consts::EXE_EXTENSION)
+        self.folder.join(name).with_extension(std::env::consts::EXE_EXTENSION)
     }
 }
 
@@ -86,7 +88,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn start(programs: Binaries, name: &str) -> TestResult<Cluster> {
-        let folder = programs.0.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
+        let folder = programs.folder.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(while_trying_to("create a directory"))?;
         let free = free_addresses(2 * SERVERS).map_err(while_trying_to("find free ports"))?;
         let (http, nodes) = free.split_at(SERVERS);
@@ -110,8 +112,8 @@ impl Cluster {
         command.args(["--api-listen", &format!("127.0.0.1:{}", self.http[server])]);
         command.arg("--storage-data").arg(self.folder.join("data"));
         command.arg("--storage-trace").arg(self.folder.join(&name));
-        let started = Process::start(&mut command, messages);
-        self.running[server] = Some(started.map_err(while_trying_to("start a server"))?);
+        let process = Process::start(&mut command, messages);
+        self.running[server] = Some(process.map_err(while_trying_to("start a server"))?);
         Ok(())
     }
 
@@ -138,15 +140,15 @@ impl Cluster {
     pub(super) fn wait_until_ready(&mut self, server: usize) -> TestResult {
         wait(&format!("{} was ready", name(server)), || {
             self.check_running()?;
-            let answer = http(self.http[server], "GET", "/readyz", "");
-            Ok(answer.filter(|(code, _)| *code == 200).map(drop))
+            let response = http(self.http[server], "GET", "/readyz", "");
+            Ok(response.filter(|(code, _)| *code == 200).map(drop))
         })
     }
 
     /// Waits until a server with an unusable disk exits. Returns its output.
     pub(super) fn expect_start_failure(&mut self, server: usize) -> TestResult<String> {
-        let what = format!("{} exited", name(server));
-        wait(&what, || {
+        let description = format!("{} exited", name(server));
+        wait(&description, || {
             let output = self.output(server);
             if output.contains("is listening on") {
                 return Err(TestError::Failed(format!(
@@ -163,8 +165,8 @@ impl Cluster {
 
     /// Waits until a server exits on its own.
     fn wait_for_exit(&mut self, server: usize) -> TestResult {
-        let what = format!("{} exited", name(server));
-        wait(&what, || Ok(self.has_exited(server).then_some(())))?;
+        let description = format!("{} exited", name(server));
+        wait(&description, || Ok(self.has_exited(server).then_some(())))?;
         self.running[server] = None;
         Ok(())
     }
@@ -177,8 +179,8 @@ impl Cluster {
     /// Fails if a server has exited without being killed.
     fn check_running(&mut self) -> TestResult {
         for server in 0..SERVERS {
-            let ended = self.running[server].as_mut().and_then(Process::exit_status);
-            if let Some(status) = ended {
+            let exit_status = self.running[server].as_mut().and_then(Process::exit_status);
+            if let Some(status) = exit_status {
                 let output = self.output(server);
                 if output.contains("in use") {
                     return Err(TestError::NotJudged(format!("another program took a port: {output}")));
@@ -198,8 +200,8 @@ impl Cluster {
         wait(&format!("a server answered {method} {path}"), || {
             self.check_running()?;
             let ports = self.http.iter().zip(&self.running).filter(|(_, process)| process.is_some());
-            let mut answers = ports.filter_map(|(port, _)| http(*port, method, path, body));
-            Ok(answers.find(|(code, _)| codes.contains(code)))
+            let mut responses = ports.filter_map(|(port, _)| http(*port, method, path, body));
+            Ok(responses.find(|(code, _)| codes.contains(code)))
         })
     }
 
@@ -211,11 +213,11 @@ impl Cluster {
     /// Checks that every key up to `last` has the value that was acknowledged.
     pub(super) fn check_all_keys(&mut self, last: u32) -> TestResult {
         for key in 1..=last {
-            let (code, found) = self.request("GET", &format!("/kv/k{key}?raw"), "", &[200, 404])?;
-            if code == 404 || found != key.to_string() {
-                let found = if code == 404 { "nothing".to_owned() } else { format!("{found:?}") };
+            let (code, value) = self.request("GET", &format!("/kv/k{key}?raw"), "", &[200, 404])?;
+            if code == 404 || value != key.to_string() {
+                let value = if code == 404 { "nothing".to_owned() } else { format!("{value:?}") };
                 return Err(TestError::Failed(format!(
-                    "The put of {key} to k{key} was acknowledged, but a later get returned {found}."
+                    "The put of {key} to k{key} was acknowledged, but a later get returned {value}."
                 )));
             }
         }
@@ -224,11 +226,11 @@ impl Cluster {
 
     /// Returns the current leader.
     pub(super) fn leader(&mut self) -> TestResult<usize> {
-        let (_, answer) = self.request("GET", "/cluster/leader", "", &[200])?;
-        let leads = |server: &usize| answer.contains(&format!("\"leader\":\"{}\"", name(*server)));
+        let (_, response) = self.request("GET", "/cluster/leader", "", &[200])?;
+        let is_leader = |server: &usize| response.contains(&format!("\"leader\":\"{}\"", name(*server)));
         (0..SERVERS)
-            .find(leads)
-            .ok_or_else(|| TestError::Failed(format!("no server is the leader in {answer}")))
+            .find(is_leader)
+            .ok_or_else(|| TestError::Failed(format!("no server is the leader in {response}")))
     }
 
     /// Stops the servers and judges their combined traces as one run.
@@ -243,7 +245,7 @@ impl Cluster {
         let traces = entries
             .flatten()
             .map(|entry| entry.path())
-            .filter(|path| path.extension().is_some_and(|it| it == "jsonl"));
+            .filter(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
         let output =
             Command::new(self.programs.path("tracecheck")).args(["check", "--merge"]).args(traces).output();
         let output = output.map_err(while_trying_to("start the judge"))?;
@@ -262,13 +264,16 @@ pub(super) fn name(server: usize) -> String {
 }
 
 /// Retries until `attempt` returns a value, or the timeout expires.
-pub(super) fn wait<T>(what: &str, mut attempt: impl FnMut() -> TestResult<Option<T>>) -> TestResult<T> {
-    let begin = Instant::now();
-    while begin.elapsed() < TIMEOUT {
-        if let Some(found) = attempt()? {
-            return Ok(found);
+pub(super) fn wait<T>(
+    description: &str,
+    mut attempt: impl FnMut() -> TestResult<Option<T>>,
+) -> TestResult<T> {
+    let start = Instant::now();
+    while start.elapsed() < TIMEOUT {
+        if let Some(value) = attempt()? {
+            return Ok(value);
         }
         sleep(POLL_INTERVAL);
     }
-    Err(TestError::NotJudged(format!("{} s passed before {what}", TIMEOUT.as_secs())))
+    Err(TestError::NotJudged(format!("{} s passed before {description}", TIMEOUT.as_secs())))
 }

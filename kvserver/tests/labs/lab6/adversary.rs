@@ -24,7 +24,7 @@ pub(super) enum Controllers {
 }
 
 #[derive(Clone)]
-struct Game {
+struct Attack {
     world: World,
     adversary: Adversary,
     dice: Rc<Dice>,
@@ -61,13 +61,13 @@ pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
             ]);
             milestones.extend([Action::LayoutStored, Action::LayoutStored, Action::ShardsSaved]);
         }
-        let (restarting, groups) =
-            (world.clone(), world.groups().into_iter().map(|group| world.servers(group)).collect());
-        let restart = Some(Box::new(move |server| restarting.start_server(server)) as _);
+        let restarter = world.clone();
+        let groups = world.groups().into_iter().map(|group| world.servers(group)).collect();
+        let restart = Some(Box::new(move |server| restarter.start_server(server)) as _);
         let adversary =
             Adversary::new(&world.sim, Target { groups, milestones, election: None, restart, repeats: true });
         adversary.monitor(Box::new(check_stored));
-        let game = Game {
+        let attack = Attack {
             world,
             adversary: adversary.clone(),
             dice,
@@ -75,19 +75,17 @@ pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
             controllers: Rc::default(),
             stragglers: Rc::default(),
         };
-        adversary.supervise(Box::pin(game.play())).await
+        adversary.supervise(Box::pin(attack.play())).await
     })
 }
 
 fn check_stored(record: &Record) -> ScenarioResult {
     let Event::LayoutStored { layout, .. } = &record.event else { return Ok(()) };
-    layout
-        .next
-        .as_ref()
-        .map_or(Ok(()), |next| check_assignment(&layout.current, &next.groups, next, check_moves))
+    let Some(next) = &layout.next else { return Ok(()) };
+    check_assignment(&layout.current, &next.groups, next, check_moves)
 }
 
-impl Game {
+impl Attack {
     async fn play(self) -> ScenarioResult {
         let world = &self.world;
         let is_replicated = world.servers(G1).len() > 1;
@@ -98,7 +96,7 @@ impl Game {
         };
         self.retire_groups();
         for _ in 0..if is_replicated { rounds / 2 } else { rounds } {
-            let work = self.start_clients();
+            let workload = self.start_clients();
             self.adversary.attack();
             for _ in 0..4 {
                 self.start_controller();
@@ -106,44 +104,47 @@ impl Game {
             }
             self.adversary.heal();
             self.finish_controllers().await?;
-            work.finish().await?;
+            workload.finish().await?;
         }
         world.client().finish().await
     }
 
     fn start_clients(&self) -> Workload {
-        let (world, dice, work) = (&self.world, &self.dice, Workload::random(&self.world, 0));
+        let world = &self.world;
+        let dice = &self.dice;
+        let workload = Workload::random(&self.world, 0);
         let keys: Vec<String> = (0..SHARDS).map(|shard| format!("k{shard}")).collect();
         let operations = Rc::new(Operations::draw(dice, dice.sample(&keys, 2..=5)));
         for _ in 0..3 {
             // The first configuration may name a group that has left.
-            let first = config(
-                1,
-                &[if self.mode == Controllers::None { GroupId(world.groups().len() as u8) } else { G1 }],
-            );
+            let owner = if self.mode == Controllers::None { GroupId(world.groups().len() as u8) } else { G1 };
+            let first = config(1, &[owner]);
             let layout =
                 dice.pick(&[Layout::stable(&first), Layout::stable(&world.layout().current), world.layout()]);
             let timeout = Duration::from_millis(dice.pick(&[300, 90_000, 90_000, 90_000]));
-            let (this, going, operations) = (self.clone(), work.clone(), operations.clone());
-            work.spawn(world.client_with(layout, timeout), async move |client| {
-                this.work(client, timeout, &going, &operations).await
+            let this = self.clone();
+            let handle = workload.clone();
+            let operations = operations.clone();
+            workload.spawn(world.client_with(layout, timeout), async move |client| {
+                this.run_client(client, timeout, &handle, &operations).await
             });
         }
-        work
+        workload
     }
 
-    async fn work(
+    async fn run_client(
         &self,
         client: &mut Client,
         timeout: Duration,
-        work: &Workload,
+        workload: &Workload,
         operations: &Operations,
     ) -> ScenarioResult {
-        let (node, mut count) = (client.node(), 0);
-        while !work.is_stopped() {
+        let node = client.node();
+        let mut count = 0;
+        while !workload.is_stopped() {
             count += 1;
-            let (call, began) =
-                (operations.next(&self.dice, format!("{node}.{count} ")), self.world.sim.now());
+            let call = operations.next(&self.dice, format!("{node}.{count} "));
+            let start = self.world.sim.now();
             if timeout.as_secs() > 0 {
                 operations.observe(&client.run(call).await?);
             } else {
@@ -153,7 +154,7 @@ impl Game {
                     Err(_) => break,
                 }
             }
-            let ms = (self.world.sim.now() - began).as_millis();
+            let ms = (self.world.sim.now() - start).as_millis();
             let refusals = self.world.observer.borrow().attempts(node).refusals;
             if u128::from(refusals) > 20 + ms / 10 {
                 let (operation, witnesses) = self.world.observer.borrow().operation(node);
@@ -174,8 +175,9 @@ impl Game {
     fn draw_change(&self) -> Change {
         let members = Vec::from_iter(self.world.layout().latest().groups.iter().copied());
         // With several controllers, nobody knows which groups will be left.
-        let stays = if self.mode == Controllers::Many { G1 } else { self.dice.pick(&members) };
-        let others: Vec<GroupId> = self.world.groups().into_iter().filter(|group| *group != stays).collect();
+        let remaining = if self.mode == Controllers::Many { G1 } else { self.dice.pick(&members) };
+        let others: Vec<GroupId> =
+            self.world.groups().into_iter().filter(|group| *group != remaining).collect();
         let groups = self.dice.sample(&others, 1..=2);
         if members.contains(&groups[0]) == self.dice.percent(90) {
             return Change::Leave(groups);
@@ -208,7 +210,8 @@ impl Game {
 
     /// Crashes a controller or cuts it off, right after any of its calls or replies.
     async fn interrupt(self, controller: Running) {
-        let (node, dice) = (controller.node(), &self.dice);
+        let node = controller.node();
+        let dice = &self.dice;
         let (action, max_count) = dice.pick(&[
             (Action::ShardSend, 12),
             (Action::ShardRecv, 8),
@@ -258,7 +261,8 @@ impl Game {
 
     /// Shuts down the groups that are neither members nor about to join.
     fn retire_groups(&self) {
-        let (layout, controllers) = (self.world.layout(), self.controllers.borrow());
+        let layout = self.world.layout();
+        let controllers = self.controllers.borrow();
         let is_needed = |group: &GroupId| {
             let joins = |controller: &Running| matches!(controller.task.change(), Some(Change::Join(groups)) if groups.contains(group));
             layout.current.groups.contains(group)

@@ -77,7 +77,8 @@ impl Client {
 
     /// Runs an operation. Returns `None` if the router does not return, even after its timeout.
     pub(super) async fn try_run(&mut self, call: KvCall) -> Option<Result<KvOutcome, KvError>> {
-        let (end, node) = (self.host.now() + self.timeout + GRACE, self.node());
+        let end = self.host.now() + self.timeout + GRACE;
+        let node = self.node();
         until(&*self.host, end, self.world.sim.on(node, self.client.operate(call))).await
     }
 
@@ -88,12 +89,17 @@ impl Client {
 
     /// Runs an operation that must succeed. The judge checks its result.
     pub(super) async fn run(&mut self, call: KvCall) -> Result<KvOutcome, Expectation> {
-        let began = self.host.now();
+        let start = self.host.now();
         match self.try_run(call).await {
             Some(Ok(outcome)) if outcome.is_ok() => Ok(outcome),
             _ => {
-                let how = format!("had no result after {:.1} s", (self.host.now() - began).as_secs_f64());
-                Err(self.world.observer.borrow().explain_operation(self.node(), &self.world.layout(), &how))
+                let description =
+                    format!("had no result after {:.1} s", (self.host.now() - start).as_secs_f64());
+                Err(self.world.observer.borrow().explain_operation(
+                    self.node(),
+                    &self.world.layout(),
+                    &description,
+                ))
             }
         }
     }
@@ -134,11 +140,8 @@ impl RawClient {
         let host = self.network.host.clone();
         self.last.op_id += 1;
         let request = Request { op: self.last, call };
-        host.recorder().record(
-            Event::Invoke { op: self.last, call: Box::new(request.call.clone()) },
-            None,
-            None,
-        );
+        let call = Box::new(request.call.clone());
+        host.recorder().record(Event::Invoke { op: self.last, call }, None, None);
         let remote = Remote::new(host.clone(), leader, self.network.connect(leader, SERVICE));
         let outcome = match remote.request(&request, host.now() + GRACE).await {
             Some(Response::Done(outcome)) => outcome,
@@ -201,26 +204,27 @@ impl Workload {
             failure: Rc::default(),
         };
         for n in 0..clients {
-            let mut chance = world.sim.stream(&format!("client {n}"));
-            let (world, is_stopped) = (world.clone(), workload.is_stopped.clone());
+            let mut rng = world.sim.stream(&format!("client {n}"));
+            let world = world.clone();
+            let is_stopped = workload.is_stopped.clone();
             // Many clients wait longer, so that the run stays short.
             let pause_ms = 30 * u64::from(clients);
             workload.spawn(world.client(), async move |client| {
                 for count in (0..).take_while(|_| !is_stopped.get()) {
-                    let (shard, value) =
-                        (chance.draw(0..=SHARDS as u64 - 1) as Shard, format!("{n}.{count} "));
+                    let shard = rng.draw(0..=SHARDS as u64 - 1) as Shard;
+                    let value = format!("{n}.{count} ");
                     let key = format!("k{shard}");
-                    match chance.draw(0..=4) {
+                    match rng.draw(0..=4) {
                         0 => client.run(KvCall::Put { key, value }).await?,
                         1 | 2 => client.run(append(shard, &value)).await?,
                         _ => match client.run(get(shard)).await? {
-                            KvOutcome::Value { value: from } if chance.chance(300) => {
+                            KvOutcome::Value { value: from } if rng.chance(300) => {
                                 client.run(KvCall::Cas { key, from, to: value }).await?
                             }
                             other => other,
                         },
                     };
-                    world.sleep_ms(chance.draw(0..=pause_ms)).await;
+                    world.sleep_ms(rng.draw(0..=pause_ms)).await;
                 }
                 Ok(())
             });

@@ -1,14 +1,14 @@
 //! The controllers of a scenario.
 
-use super::DESIGN;
 use super::gate::{Gate, Quota};
 use super::lab6a::names;
 use super::world::World;
+use crate::check::unmet_design;
 use kvclient::shards::protocol::GroupRpcRequest;
 use kvclient::shards::{Change, Controller, GroupId, Groups, ShardConfig};
 use labrpc::schema::{Event, Node};
 use labrpc::{Recorder, decode};
-use scenario::{Expectation, ScenarioResult, unmet};
+use scenario::{Expectation, ScenarioResult};
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -36,8 +36,8 @@ impl Task {
 }
 
 impl fmt::Display for Task {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.change().map_or("take over".to_owned(), Change::to_string).fmt(out)
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.change().map_or("take over".to_owned(), Change::to_string).fmt(f)
     }
 }
 
@@ -58,7 +58,8 @@ impl World {
         let gate = Rc::new(Gate::default());
         gate.open(quota);
         let network = self.new_client(Some(gate.clone()));
-        let (world, recorder) = (self.clone(), network.host.recorder().clone());
+        let world = self.clone();
+        let recorder = network.host.recorder().clone();
         let running =
             Running { world: world.clone(), recorder, task: task.clone(), gate, result: Rc::default() };
         let result = running.result.clone();
@@ -72,8 +73,8 @@ impl World {
                 Task::TakeOver => returned = Some(controller.take_over().await),
             }
             controller.stop();
-            let checked = world.check_return(network.host.recorder(), &task, pending, returned);
-            result.get_or_init(|| checked);
+            let outcome = world.check_return(network.host.recorder(), &task, pending, returned);
+            result.get_or_init(|| outcome);
         }));
         running
     }
@@ -81,59 +82,60 @@ impl World {
     /// Checks the layout when a controller returns. `pending` is the latest configuration at its start.
     fn check_return(
         &self,
-        by: &Recorder,
+        controller: &Recorder,
         task: &Task,
         pending: u64,
         returned: Option<ShardConfig>,
     ) -> ScenarioResult {
-        let (by, layout) = (by.node(), self.layout());
+        let controller = controller.node();
+        let layout = self.layout();
         let is_done = |config: &ShardConfig| {
             task.change().is_none_or(|change| change.apply(&config.groups) == config.groups)
         };
         let was_done =
             is_done(&layout.current) || task.change().is_some_and(|change| self.was_undone(change, pending));
-        let begun = self.observer.borrow().begun.get(&by).cloned().unwrap_or_default();
+        let started_layouts = self.observer.borrow().begun.get(&controller).cloned().unwrap_or_default();
         let apply =
             |groups| task.change().map_or_else(|| BTreeSet::clone(groups), |change| change.apply(groups));
-        let wrong = begun
+        let wrong_change = started_layouts
             .iter()
             .filter_map(|layout| Some((&layout.current, layout.next.as_ref()?)))
             .find(|(old, new)| new.groups != apply(&old.groups));
-        if let Some((old, new)) = wrong {
+        if let Some((old, new)) = wrong_change {
             let [before, after] = [old, new].map(|config| names(&config.groups));
-            return Err(unmet(
-                DESIGN,
+            return Err(unmet_design(
                 format!(
-                    "Controller {by} (`{task}`) changed the groups from {before} to {after} in configuration {}.",
+                    "Controller {controller} (`{task}`) changed the groups from {before} to {after} in configuration {}.",
                     new.number
                 ),
                 "It should apply its change to the groups of the configuration that it replaces. Otherwise it undoes the \
                  change of another controller.",
-                Vec::new(),
             ));
         }
         let (sentence, expected) = match (&layout.next, task.change()) {
             (Some(next), _) if next.number <= pending || (is_done(next) && !was_done) => (
                 format!(
-                    "Controller {by} returned before the change to configuration {} was complete: {}.",
+                    "Controller {controller} returned before the change to configuration {} was complete: {}.",
                     next.number,
-                    self.observer.borrow().explain_change(by, next)
+                    self.observer.borrow().explain_change(controller, next)
                 ),
                 "It should return only after that configuration has become the current one.",
             ),
             (_, Some(change)) if !was_done => (
                 format!(
-                    "Controller {by} returned from `{change}`, but never stored a configuration with that change."
+                    "Controller {controller} returned from `{change}`, but never stored a configuration with that change."
                 ),
                 "If another controller changes the layout first, it should start over from the new layout.",
             ),
             _ if returned.as_ref().is_some_and(|config| config.number < pending) => (
-                format!("Controller {by} took over and returned a configuration older than {pending}."),
+                format!(
+                    "Controller {controller} took over and returned a configuration older than {pending}."
+                ),
                 "It should return the configuration that is current once the change is complete.",
             ),
             _ => return Ok(()),
         };
-        Err(unmet(DESIGN, sentence, expected, Vec::new()))
+        Err(unmet_design(sentence, expected))
     }
 
     /// Whether a configuration from number `since` on contained the change, although the current one does not.
@@ -186,12 +188,13 @@ impl Running {
     }
 
     fn explain_stuck(&self) -> Expectation {
-        let (node, layout, observer) =
-            (self.recorder.node(), self.world.layout(), self.world.observer.borrow());
+        let node = self.recorder.node();
+        let layout = self.world.layout();
+        let observer = self.world.observer.borrow();
         let task = &self.task;
         let head = format!("Controller {node} (`{task}`) has not returned after {} s", CHANGE_MS / 1_000);
         let number = layout.latest().number;
-        let (why, expected) = match (&layout.next, observer.last_commands.get(&node)) {
+        let (detail, expected) = match (&layout.next, observer.last_commands.get(&node)) {
             (Some(next), _) => (
                 format!(
                     ", and configuration {number} is still incomplete: {}",
@@ -216,7 +219,7 @@ impl Running {
                 "It should read the layout again, and return once its task is done.",
             ),
         };
-        unmet(DESIGN, format!("{head}{why}."), expected, Vec::new())
+        unmet_design(format!("{head}{detail}."), expected)
     }
 
     /// Holds back the controller's messages from now on.

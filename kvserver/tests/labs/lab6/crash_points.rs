@@ -8,13 +8,13 @@
 //! At each point, the controller is cut off and replaced, which is the same as a crash. Later it returns, and sends the
 //! messages that it was about to send.
 
-use super::DESIGN;
 use super::clients::append;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
 use super::world::{G1, G2, G3, Setup, World, simulate};
+use crate::check::unmet_design;
 use kvclient::shards::{Change, SHARDS};
-use scenario::{Ending, Run, ScenarioResult, unmet};
+use scenario::{Ending, Run, ScenarioResult};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -25,14 +25,16 @@ const MAX_POINTS: usize = 1_100;
 
 /// Returns the first run that fails, or else the last one.
 pub(super) fn explore(seed: u64) -> Run {
-    let (mut queue, mut seen) = (VecDeque::from([Quota::new()]), BTreeSet::new());
+    let mut queue = VecDeque::from([Quota::new()]);
+    let mut seen = BTreeSet::new();
     loop {
         let point = queue.pop_front().unwrap_or_default();
         let blocked: Rc<RefCell<Vec<Lane>>> = Rc::default();
         // Single servers keep the runs short. The other scenarios test replication.
         let setup = Setup { servers_per_group: 1, ..Setup::new("lab6c_06_every_crash_point", 3, &[G1, G2]) };
-        let (quota, found) = (point.clone(), blocked.clone());
-        let run = simulate(seed, setup, async move |world| stop_at(&world, quota, &found).await);
+        let quota = point.clone();
+        let blocked_lanes = blocked.clone();
+        let run = simulate(seed, setup, async move |world| stop_at(&world, quota, &blocked_lanes).await);
         for lane in blocked.take() {
             let mut next = point.clone();
             *next.entry(lane).or_default() += 1;
@@ -50,7 +52,7 @@ pub(super) fn explore(seed: u64) -> Run {
             let sentence = format!("The controller has more than {MAX_POINTS} points at which it can stop.");
             let expected =
                 "It should move a shard with at most nine different commands, so that all can be checked.";
-            return Run { ending: Ending::Expectation(unmet(DESIGN, sentence, expected, Vec::new())), ..run };
+            return Run { ending: Ending::Expectation(unmet_design(sentence, expected)), ..run };
         }
     }
 }

@@ -53,8 +53,9 @@ impl Gate {
     /// Returns the lanes in which a message exceeds the quota.
     pub(super) fn blocked(&self) -> Vec<Lane> {
         let lanes = self.lanes.borrow();
-        let over = lanes.iter().filter(|(lane, messages)| !self.allows(Some((**lane, messages.len() - 1))));
-        over.map(|(lane, _)| *lane).collect()
+        let over_quota =
+            lanes.iter().filter(|(lane, messages)| !self.allows(Some((**lane, messages.len() - 1))));
+        over_quota.map(|(lane, _)| *lane).collect()
     }
 
     /// Lets one more message pass in a lane.
@@ -95,7 +96,7 @@ impl Gate {
         quota
             .as_ref()
             .zip(position)
-            .is_none_or(|(quota, (lane, place))| quota.get(&lane).is_some_and(|n| place < *n))
+            .is_none_or(|(quota, (lane, index))| quota.get(&lane).is_some_and(|n| index < *n))
     }
 }
 
@@ -128,8 +129,8 @@ impl Wire for Tap {
             self.sent.borrow_mut().insert(message.clone());
         }
         let Some(gate) = self.gate.clone() else { return self.wire.call(request) };
-        let (wire, position) =
-            (self.wire.clone(), self.lane(&request.body).map(|lane| gate.enqueue(lane, message)));
+        let wire = self.wire.clone();
+        let position = self.lane(&request.body).map(|lane| gate.enqueue(lane, message));
         Box::pin(async move {
             poll_fn(|cx| {
                 if !gate.is_closed.get() && gate.allows(position) {

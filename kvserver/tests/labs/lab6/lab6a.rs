@@ -4,6 +4,7 @@ use super::DESIGN;
 use super::adversary::{self, Controllers};
 use super::clients::{GRACE, Workload, append, get};
 use super::world::{G1, G2, G3, Setup, config, simulate};
+use crate::check::unmet_design;
 use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig, rebalance};
 use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6a_02_few_moves", 3, &[],
             "A new configuration moves no more shards than balance requires.", few_moves),
         scenario("lab6a_03_deterministic", 1, &[],
-            "Controllers that compute the same change get the same configuration.", same_everywhere),
+            "Controllers that compute the same change get the same configuration.", deterministic),
         scenario("lab6a_04_own_shards", 3, &["G1", "G2", "G6"],
             "Three groups each execute operations on their own shards, and refuse all others.", own_shards),
         scenario("lab6a_05_one_group", 2, &["G2", "K6"],
@@ -37,7 +38,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             during_a_change),
         scenario("lab6a_09_client_times_out", 3, &["K6"],
             "A client pauses between attempts, gives up after its timeout, and reports that the outcome is unknown.",
-            gives_up),
+            client_times_out),
         scenario("lab6a_10_lossy", 1, &["G2", "K4", "K6"],
             "Five clients use three groups on a lossy network.", lossy),
         scenario("lab6a_11_adversary", 2, &["G1", "K6"],
@@ -57,14 +58,14 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
         setting,
         |_| {},
         move |sim| async move {
-            let mut chance = sim.stream("groups");
+            let mut rng = sim.stream("groups");
             let mut old = config(1, &[G1]);
             for step in 0..200 {
                 let mut groups = old.groups.clone();
                 // Begin with few groups, so that the first failure is easy to read.
                 let largest = [3, 5, 13][usize::min(step / 20, 2)];
-                for _ in 0..chance.draw(1..=3) {
-                    let group = GroupId(chance.draw(1..=largest) as u8);
+                for _ in 0..rng.draw(1..=3) {
+                    let group = GroupId(rng.draw(1..=largest) as u8);
                     if !groups.insert(group) && groups.len() > 1 {
                         groups.remove(&group);
                     }
@@ -73,7 +74,7 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
                 check_assignment(&old, &groups, &new, check)?;
                 // Continue with the same numbers of shards in another order, which another solution could have chosen.
                 old = ShardConfig { groups, ..new };
-                chance.shuffle(&mut old.owners);
+                rng.shuffle(&mut old.owners);
             }
             Ok(())
         },
@@ -90,7 +91,7 @@ pub(super) fn check_assignment(
     let [before, after] = [old, new].map(|config| names(&config.owners));
     let sentence =
         format!("For the groups {}, the owners change from {before} to {after}: {flaw}.", names(groups));
-    Err(unmet(DESIGN, sentence, expected, Vec::new()))
+    Err(unmet_design(sentence, expected))
 }
 
 pub(super) fn names<'a>(groups: impl IntoIterator<Item = &'a GroupId>) -> String {
@@ -107,12 +108,13 @@ fn check_balance(
     new: &ShardConfig,
 ) -> Option<(String, String)> {
     let counts = || groups.iter().map(|group| (owned(new, *group), group));
-    let ((fewest, small), (most, large)) = (counts().min()?, counts().max()?);
+    let (min_owned, smallest) = counts().min()?;
+    let (max_owned, largest) = counts().max()?;
     Some(if let Some(owner) = new.owners.iter().find(|owner| !groups.contains(owner)) {
         (format!("{owner} still owns a shard"), "Only the given groups should own shards.".to_owned())
-    } else if most > fewest + 1 {
+    } else if max_owned > min_owned + 1 {
         (
-            format!("{large} owns {most} and {small} owns {fewest}"),
+            format!("{largest} owns {max_owned} and {smallest} owns {min_owned}"),
             "The numbers should differ by at most one.".to_owned(),
         )
     } else if new.groups != *groups {
@@ -140,12 +142,13 @@ pub(super) fn check_moves(
     groups: &BTreeSet<GroupId>,
     new: &ShardConfig,
 ) -> Option<(String, String)> {
-    let (each, extra) = (SHARDS / groups.len(), SHARDS % groups.len());
+    let per_group = SHARDS / groups.len();
+    let extra = SHARDS % groups.len();
     let counts = || groups.iter().map(|group| owned(old, *group));
-    let may_stay =
-        counts().map(|n| n.min(each)).sum::<usize>() + counts().filter(|n| *n > each).count().min(extra);
-    let (moved, needed) =
-        ((0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count(), SHARDS - may_stay);
+    let may_stay = counts().map(|n| n.min(per_group)).sum::<usize>()
+        + counts().filter(|n| *n > per_group).count().min(extra);
+    let moved = (0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count();
+    let needed = SHARDS - may_stay;
     let expected = format!(
         "Only {needed} should move. A group keeps as many of its shards as it can, and those with the most keep \
              the extra ones."
@@ -154,12 +157,12 @@ pub(super) fn check_moves(
         .or_else(|| (moved > needed).then(|| (format!("{moved} of them move"), expected)))
 }
 
-fn same_everywhere(seed: u64) -> Run {
+fn deterministic(seed: u64) -> Run {
     check_assignments(seed, "lab6a_03_deterministic", |old, groups, new| {
-        let again = rebalance(old, groups);
+        let second = rebalance(old, groups);
         let expected = "The result should depend only on the arguments, and not on the order of a HashMap.";
-        let flaw = || (format!("a second call gives {}", names(&again.owners)), expected.to_owned());
-        check_balance(old, groups, new).or_else(|| (again != *new).then(flaw))
+        let flaw = || (format!("a second call gives {}", names(&second.owners)), expected.to_owned());
+        check_balance(old, groups, new).or_else(|| (second != *new).then(flaw))
     })
 }
 
@@ -181,18 +184,15 @@ fn own_shards(seed: u64) -> Run {
 fn one_group(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6a_05_one_group", 1, &[G1]), async |world| {
         let pause = Duration::from_secs(3);
-        let (mut client, began) = (world.client_pausing(world.layout(), 10 * pause, pause), world.sim.now());
+        let mut client = world.client_pausing(world.layout(), 10 * pause, pause);
+        let start = world.sim.now();
         client.run(get(0)).await?;
-        if world.sim.now() - began >= pause {
+        if world.sim.now() - start >= pause {
             let (operation, witnesses) = world.observer.borrow().operation(client.node());
             let sentence =
                 format!("{operation} took longer than `patience.pause`, although its layout was up to date.");
-            return Err(unmet(
-                DESIGN,
-                sentence,
-                "The client should pause only after an attempt has failed.",
-                witnesses,
-            ));
+            let expected = "The client should pause only after an attempt has failed.";
+            return Err(unmet(DESIGN, sentence, expected, witnesses));
         }
         client.stop();
         let mut client = world.client();
@@ -238,7 +238,8 @@ fn group_is_gone(seed: u64) -> Run {
 
 /// Returns a setup in which shards 5 to 9 are moving from g1 to g2. Shard 5 is in transit, and 6 and 7 have arrived.
 fn halfway(name: &'static str) -> Setup {
-    let (old, new) = (config(1, &[G1]), config(2, &[G1, G2]));
+    let old = config(1, &[G1]);
+    let new = config(2, &[G1, G2]);
     let mut first = old.clone();
     first.owners[5..8].copy_from_slice(&[G3, G2, G2]);
     Setup { layout: Layout::changing(&old, &new), first, ..Setup::new(name, 2, &[G1]) }
@@ -258,20 +259,22 @@ fn during_a_change(seed: u64) -> Run {
     })
 }
 
-fn gives_up(seed: u64) -> Run {
+fn client_times_out(seed: u64) -> Run {
     const TIMEOUT: Duration = Duration::from_secs(2);
     const MAX_REFUSALS: u32 = 120;
     simulate(seed, halfway("lab6a_09_client_times_out"), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {
-            let (mut client, began) = (world.client_with(world.layout(), TIMEOUT), world.sim.now());
+            let mut client = world.client_with(world.layout(), TIMEOUT);
+            let start = world.sim.now();
             world.lose_responses(client.node(), shard == 0);
             let result = client.try_run(append(shard, "a ")).await;
-            let (observer, took) = (world.observer.borrow(), world.sim.now() - began);
-            let ((operation, witnesses), refusals) =
-                (observer.operation(client.node()), observer.attempts(client.node()).refusals);
+            let observer = world.observer.borrow();
+            let elapsed = world.sim.now() - start;
+            let (operation, witnesses) = observer.operation(client.node());
+            let refusals = observer.attempts(client.node()).refusals;
             drop(observer);
-            let (what, expected) = match result {
+            let (actual, expected) = match result {
                 None => (
                     format!("had not returned after {:?}", TIMEOUT + GRACE),
                     format!("It should give up after {TIMEOUT:?}."),
@@ -280,8 +283,8 @@ fn gives_up(seed: u64) -> Run {
                     format!("returned the outcome {outcome}, which no group had sent as a result"),
                     "It should retry, and return `KvError::Unknown` when its time is up.".to_owned(),
                 ),
-                Some(Err(_)) if took < TIMEOUT / 2 => (
-                    format!("gave up after {:.1} s", took.as_secs_f64()),
+                Some(Err(_)) if elapsed < TIMEOUT / 2 => (
+                    format!("gave up after {:.1} s", elapsed.as_secs_f64()),
                     format!("It should retry for {TIMEOUT:?}."),
                 ),
                 Some(Err(_)) if refusals > MAX_REFUSALS => (
@@ -295,7 +298,7 @@ fn gives_up(seed: u64) -> Run {
                     continue;
                 }
             };
-            return Err(unmet(DESIGN, format!("{operation} {what}."), expected, witnesses));
+            return Err(unmet(DESIGN, format!("{operation} {actual}."), expected, witnesses));
         }
         Ok(())
     })
@@ -303,8 +306,8 @@ fn gives_up(seed: u64) -> Run {
 
 fn lossy(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6a_10_lossy", 3, &[G1, G2, G3]).lossy(true), async |world| {
-        let work = Workload::random(&world, 5);
+        let workload = Workload::random(&world, 5);
         world.sleep_ms(2_000).await;
-        work.finish().await
+        workload.finish().await
     })
 }

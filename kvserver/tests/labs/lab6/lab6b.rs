@@ -5,9 +5,10 @@ use super::adversary::{self, Controllers};
 use super::clients::{Client, Workload, append, get};
 use super::controllers::{Running, Task};
 use super::world::{G1, G2, G3, Setup, World, simulate};
+use crate::check::unmet_design;
 use kvclient::protocol::KvCall;
 use kvclient::shards::{Change, GroupId, SHARDS, Shard};
-use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
+use scenario::{Expectation, Run, Scenario, ScenarioResult};
 use std::time::Duration;
 
 /// The scenarios, from easy to hard.
@@ -20,9 +21,9 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6b_01_join", 4, &["G1", "G2", "G4"],
             "A group joins and receives its shards with their data. The old owner then refuses their keys.", join),
         scenario("lab6b_02_old_copy_deleted", 3, &["G3"],
-            "A group that has given away half of its data deletes it, and its snapshot shrinks.", deleted),
+            "A group that has given away half of its data deletes it, and its snapshot shrinks.", old_copy_deleted),
         scenario("lab6b_03_shards_return", 3, &["G1", "G2", "G3", "G4"],
-            "Groups join, leave, shut down and join again, so shards return to their earlier owners.", there_and_back),
+            "Groups join, leave, shut down and join again, so shards return to their earlier owners.", shards_return),
         scenario("lab6b_04_executed_once", 4, &["G2", "K6"],
             "Writes are executed but their responses are lost. Their shards move twice before the retries succeed.",
             executed_once),
@@ -86,15 +87,15 @@ fn join(seed: u64) -> Run {
         let mut client = world.client();
         client.write_all("a ").await?;
         world.join(&[G2]).await?;
-        let mut raw = world.raw_client();
-        raw.check_refusals().await?;
-        raw.stop();
+        let mut raw_client = world.raw_client();
+        raw_client.check_refusals().await?;
+        raw_client.stop();
         client.write_all("b ").await?;
         client.finish().await
     })
 }
 
-fn deleted(seed: u64) -> Run {
+fn old_copy_deleted(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_02_old_copy_deleted", 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all(&"x".repeat(1_000)).await?;
@@ -103,21 +104,19 @@ fn deleted(seed: u64) -> Run {
         world.join(&[G2]).await?;
         world.settle().await;
         if !world.wait_until(2_000, || size() <= before * 3 / 4).await {
-            return Err(unmet(
-                DESIGN,
+            return Err(unmet_design(
                 format!(
                     "g1 gave away half of its data, but its snapshot takes {} bytes; it took {before} before.",
                     size()
                 ),
                 "It should contain no data of the shards that were given away.",
-                Vec::new(),
             ));
         }
         client.finish().await
     })
 }
 
-fn there_and_back(seed: u64) -> Run {
+fn shards_return(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_03_shards_return", 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
@@ -138,12 +137,13 @@ fn there_and_back(seed: u64) -> Run {
 fn executed_once(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_04_executed_once", 3, &[G1]), async |world| {
         let swap = KvCall::Cas { key: "k7".to_owned(), from: String::new(), to: "b ".to_owned() };
-        let (work, mut nodes) = (Workload::random(&world, 0), Vec::new());
+        let workload = Workload::random(&world, 0);
+        let mut nodes = Vec::new();
         for call in [append(2, "a "), swap] {
             let client = world.client_with(world.layout(), Duration::from_secs(90));
             nodes.push(client.node());
             world.lose_responses(client.node(), true);
-            work.spawn(client, async |client| client.run(call).await.map(drop));
+            workload.spawn(client, async |client| client.run(call).await.map(drop));
         }
         let is_executed =
             |node| world.observer.borrow().clients.get(node).is_some_and(|last| last.is_executed);
@@ -154,7 +154,7 @@ fn executed_once(seed: u64) -> Run {
         }
         world.restart_from_snapshots(&[G3]).await?;
         nodes.iter().for_each(|node| world.lose_responses(*node, false));
-        work.finish().await?;
+        workload.finish().await?;
         world.client().finish().await
     })
 }
@@ -201,13 +201,16 @@ fn restart(seed: u64) -> Run {
 fn independent_of(world: &World, down: GroupId) -> Vec<Shard> {
     let layout = world.layout();
     (0..SHARDS)
-        .filter(|shard| ![&layout.current, layout.latest()].iter().any(|one| one.owners[*shard] == down))
+        .filter(|shard| {
+            ![&layout.current, layout.latest()].iter().any(|config| config.owners[*shard] == down)
+        })
         .collect()
 }
 
 fn group_down(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_08_group_down", 3, &[G1]), async |world| {
-        let (join, leave) = (Change::Join(vec![G2, G3]), Change::Leave(vec![G2, G3]));
+        let join = Change::Join(vec![G2, G3]);
+        let leave = Change::Leave(vec![G2, G3]);
         let mut client = world.client();
         // Both groups are down in turn, so no order of the moves is right by luck.
         for (down, change) in [(G2, &join), (G2, &leave), (G3, &join)] {
@@ -216,14 +219,12 @@ fn group_down(seed: u64) -> Run {
             for shard in independent_of(&world, down) {
                 let to = next.owners[shard];
                 if !world.wait_until(5_000, || world.observer.borrow().serving(shard) == Some(to)).await {
-                    let whereabouts = world.observer.borrow().whereabouts(shard, to);
-                    return Err(unmet(
-                        DESIGN,
-                        format!("While {down} is down, {whereabouts}."),
+                    let location = world.observer.borrow().whereabouts(shard, to);
+                    return Err(unmet_design(
+                        format!("While {down} is down, {location}."),
                         format!(
                             "That move does not involve {down}, so it should not wait for the moves that do."
                         ),
-                        Vec::new(),
                     ));
                 }
                 client.run(append(shard, "a ")).await?;
@@ -238,38 +239,38 @@ fn group_down(seed: u64) -> Run {
 
 /// Returns how long a write and a get on a shard take.
 async fn measure(client: &mut Client, shard: Shard) -> Result<Duration, Expectation> {
-    let began = client.host.now();
+    let start = client.host.now();
     client.run(append(shard, "a ")).await?;
     client.run(get(shard)).await?;
-    Ok(client.host.now() - began)
+    Ok(client.host.now() - start)
 }
 
 fn stays_fast(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_09_other_shards_stay_fast", 3, &[G1, G2]), async |world| {
-        let (mut client, mut slowest) = (world.client(), Duration::ZERO);
+        let mut client = world.client();
+        let mut slowest = Duration::ZERO;
         client.write_all("a ").await?;
         for shard in 0..SHARDS {
             slowest = slowest.max(measure(&mut client, shard).await?);
         }
         let limit = 2 * slowest + Duration::from_millis(100);
         let controller = world.begin_without(G3, Change::Join(vec![G3])).await;
-        let staying = independent_of(&world, G3);
+        let unmoved = independent_of(&world, G3);
         // This client knows of the change, and works while it is stuck and while it is completed.
-        let mut informed = world.client_with(world.layout(), Duration::from_secs(5));
+        let mut current_client = world.client_with(world.layout(), Duration::from_secs(5));
         for round in 0..6 {
-            for shard in staying.iter().copied() {
-                let took = measure(&mut informed, shard).await?;
-                if took > limit {
-                    let (took, slowest) = (took.as_millis(), slowest.as_millis());
-                    return Err(unmet(
-                        DESIGN,
+            for shard in unmoved.iter().copied() {
+                let elapsed = measure(&mut current_client, shard).await?;
+                if elapsed > limit {
+                    let elapsed = elapsed.as_millis();
+                    let slowest = slowest.as_millis();
+                    return Err(unmet_design(
                         format!(
-                            "During a change, a write and a get on shard {shard}, which is not moving, took {took} ms."
+                            "During a change, a write and a get on shard {shard}, which is not moving, took {elapsed} ms."
                         ),
                         format!(
                             "They should not wait for the change. Before it, they took at most {slowest} ms."
                         ),
-                        Vec::new(),
                     ));
                 }
             }
@@ -278,7 +279,7 @@ fn stays_fast(seed: u64) -> Run {
                 world.await_leader(G3).await?;
             }
         }
-        informed.stop();
+        current_client.stop();
         controller.finish().await?;
         client.finish().await
     })
@@ -304,20 +305,21 @@ fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
 
 fn busy(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 3, &[G1]).lossy(is_lossy), async move |world| {
-        let (work, mut chance) = (Workload::random(&world, clients), world.sim.stream("changes"));
+        let workload = Workload::random(&world, clients);
+        let mut rng = world.sim.stream("changes");
         for _ in 0..if is_lossy { 2 } else { 5 } {
-            world.sleep_ms(chance.draw(50..=200)).await;
-            let group = [G2, G3][chance.draw(0..=1) as usize];
+            world.sleep_ms(rng.draw(50..=200)).await;
+            let group = [G2, G3][rng.draw(0..=1) as usize];
             let controller = world.start_controller(Task::Alone(world.toggle(group)), None);
             if is_lossy {
-                world.sleep_ms(chance.draw(0..=300)).await;
-                let victim = if chance.chance(500) { group } else { G1 };
+                world.sleep_ms(rng.draw(0..=300)).await;
+                let victim = if rng.chance(500) { group } else { G1 };
                 world.leader(victim).into_iter().for_each(|leader| world.sim.crash(leader.into()));
                 world.start_group(victim);
             }
             controller.finish().await?;
         }
-        work.finish().await?;
+        workload.finish().await?;
         world.settle().await;
         Ok(())
     })

@@ -59,13 +59,14 @@ fn only_begin() -> Option<Quota> {
 
 fn take_over(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6c_01_take_over", 2, &[G1]), async |world| {
-        let (mut client, mut chance) = (world.client(), world.sim.stream("crashes"));
+        let mut client = world.client();
+        let mut rng = world.sim.stream("crashes");
         client.write_all("a ").await?;
         for _ in 0..10 {
             // This needs only `take_over`, which students write first.
             let first = world.start_controller(Task::Alone(world.toggle(G2)), None);
             world.wait_until(1_000, || world.layout().next.is_some()).await;
-            world.sleep_ms(chance.draw(0..=40)).await;
+            world.sleep_ms(rng.draw(0..=40)).await;
             first.crash();
             world.run_controller(Task::TakeOver).await?;
             world.settle().await;
@@ -124,20 +125,21 @@ fn superseded(seed: u64) -> Run {
 
 fn partitions(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 3, &[G1]).lossy(is_lossy), async move |world| {
-        let (work, mut chance) = (Workload::random(&world, clients), world.sim.stream("partitions"));
+        let workload = Workload::random(&world, clients);
+        let mut rng = world.sim.stream("partitions");
         // About the duration of a change.
         let longest_ms = if is_lossy { 700 } else { 50 };
         for _ in 0..if is_lossy { 2 } else { 4 } {
             let first = world.start_controller(Task::Reconfigure(world.toggle(G2)), None);
-            world.sleep_ms(chance.draw(0..=longest_ms)).await;
+            world.sleep_ms(rng.draw(0..=longest_ms)).await;
             first.cut_off();
             let second = world.start_controller(Task::Reconfigure(world.toggle(G3)), None);
-            world.sleep_ms(chance.draw(0..=3 * longest_ms)).await;
+            world.sleep_ms(rng.draw(0..=3 * longest_ms)).await;
             first.reconnect();
             second.finish().await?;
             first.finish().await?;
         }
-        work.finish().await?;
+        workload.finish().await?;
         world.settle().await;
         world.client().finish().await
     })

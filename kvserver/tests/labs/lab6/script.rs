@@ -33,12 +33,14 @@ enum Step {
 }
 
 fn parse(line: &str) -> Option<Step> {
-    let group =
-        |name: &str| ["g1", "g2", "g3"].iter().position(|one| *one == name).map(|n| GroupId(n as u8 + 1));
+    let group = |name: &str| {
+        ["g1", "g2", "g3"].iter().position(|candidate| *candidate == name).map(|n| GroupId(n as u8 + 1))
+    };
     let controller = |name: &str| name.parse().ok().filter(|node| matches!(node, Node::Client(_)));
     let lowercase = line.to_lowercase();
     let mut words = line.split_whitespace().skip(1);
-    let (key, value) = (words.next().unwrap_or_default().to_owned(), words.collect::<Vec<_>>().join(" "));
+    let key = words.next().unwrap_or_default().to_owned();
+    let value = words.collect::<Vec<_>>().join(" ");
     Some(match lowercase.split_whitespace().collect::<Vec<_>>()[..] {
         ["get", _] => Step::Operation(KvCall::Get { key }),
         ["put", _, _, ..] => Step::Operation(KvCall::Put { key, value }),
@@ -83,8 +85,8 @@ pub(crate) fn play(text: &str) -> Result<Run, String> {
         Setup { servers_per_group: 1, snapshots: false, without: &["K2"], ..Setup::new("script", 3, &[G1]) };
     let snapshots = steps.iter().any(|(_, step)| matches!(step, Step::Snapshot(_)));
     Ok(simulate(0, Setup { snapshots, ..setup }, async move |world| {
-        let (mut client, mut controllers) =
-            (world.client_with(world.layout(), Duration::from_secs(2)), Vec::new());
+        let mut client = world.client_with(world.layout(), Duration::from_secs(2));
+        let mut controllers = Vec::new();
         for (line, step) in steps {
             print(&world, format!("> {line}"));
             if let Step::Operation(call) = step {
@@ -100,9 +102,11 @@ pub(crate) fn play(text: &str) -> Result<Run, String> {
                 ));
             }
             world.sleep_ms(1_000).await;
-            for done in controllers.extract_if(.., |one| one.has_returned()).collect::<Vec<_>>() {
-                print(&world, format!("controller {} has returned", done.node()));
-                done.finish().await?;
+            for finished in
+                controllers.extract_if(.., |candidate| candidate.has_returned()).collect::<Vec<_>>()
+            {
+                print(&world, format!("controller {} has returned", finished.node()));
+                finished.finish().await?;
             }
         }
         print_choices(&world, &controllers);
@@ -116,28 +120,29 @@ async fn take(
     controllers: &mut Vec<Running>,
     step: Step,
 ) -> Result<bool, scenario::Expectation> {
-    let find = |node| controllers.iter().position(|one| one.node() == node);
+    let find = |node| controllers.iter().position(|candidate| candidate.node() == node);
     match step {
         Step::Start(task) => {
-            let leaving = controllers.iter().map(|one| &one.task).chain([&task]).filter_map(Task::change);
+            let leaving =
+                controllers.iter().map(|candidate| &candidate.task).chain([&task]).filter_map(Task::change);
             let leaving = leaving.filter(|change| matches!(change, Change::Leave(_)));
             if leaving
-                .fold(world.layout().latest().groups.clone(), |left, change| change.apply(&left))
+                .fold(world.layout().latest().groups.clone(), |groups, change| change.apply(&groups))
                 .is_empty()
             {
                 return Ok(false);
             }
             controllers.push(world.start_controller(task, Some(Quota::new())));
         }
-        Step::Send(node, lane) => match find(node).map(|place| &controllers[place].gate) {
+        Step::Send(node, lane) => match find(node).map(|index| &controllers[index].gate) {
             Some(gate) if gate.blocked().contains(&lane) => gate.admit(lane),
             _ => return Ok(false),
         },
         Step::Finish(node) => {
-            return Ok(find(node).map(|place| controllers[place].gate.open(None)).is_some());
+            return Ok(find(node).map(|index| controllers[index].gate.open(None)).is_some());
         }
         Step::CrashController(node) => {
-            return Ok(find(node).map(|place| controllers.remove(place).crash()).is_some());
+            return Ok(find(node).map(|index| controllers.remove(index).crash()).is_some());
         }
         Step::CrashGroup(group) => world.crash_group(group),
         Step::Restart(group) => world.start_group(group),

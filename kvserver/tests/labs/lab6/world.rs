@@ -2,8 +2,8 @@
 //!
 //! The configuration server is s1. The servers of group g2 are s21, s22 and s23.
 
-use super::DESIGN;
 use super::gate::{Gate, Sent, Tap};
+use crate::check::unmet_design;
 use kvclient::protocol::SERVICE;
 use kvclient::shards::protocol::{GROUP_SERVICE, LAYOUT_SERVICE};
 use kvclient::shards::{ConfigStore, Directory, GroupId, Layout, Network, SHARDS, ShardConfig};
@@ -56,7 +56,8 @@ impl Setup {
     /// Creates a setup with a reliable network, in which `joined` share the shards.
     pub(super) fn new(name: &'static str, groups: u8, joined: &[GroupId]) -> Setup {
         let first = config(1, joined);
-        let (layout, snapshots) = (Layout::stable(&first), !name.starts_with("lab6a"));
+        let layout = Layout::stable(&first);
+        let snapshots = !name.starts_with("lab6a");
         Setup {
             name,
             groups,
@@ -100,10 +101,10 @@ pub(super) fn simulate(
     main: impl AsyncFnOnce(World) -> ScenarioResult + 'static,
 ) -> Run {
     let observer = Rc::new(RefCell::new(Observer::default()));
-    let observing = observer.clone();
+    let recorder = observer.clone();
     scenario::judged(
         setup.setting(seed),
-        move |record| observing.borrow_mut().observe(record),
+        move |record| recorder.borrow_mut().observe(record),
         move |sim| async move { main(World::start(sim, setup, observer).await?).await },
     )
 }
@@ -130,8 +131,16 @@ impl World {
         }
         let host = sim.start(STORE.into());
         let store = ConfigServer::start(host.clone(), STORE);
-        let (setup, sent, running, clients) = (Rc::new(setup), Sent::default(), Rc::default(), Rc::default());
-        let world = World { sim, observer, sent, setup, directory, store, running, clients };
+        let world = World {
+            sim,
+            observer,
+            sent: Sent::default(),
+            setup: Rc::new(setup),
+            directory,
+            store,
+            running: Rc::default(),
+            clients: Rc::default(),
+        };
         world.sim.serve(STORE.into(), SERVICE, handlers::config(&host, world.store.clone()));
         world.sim.serve(STORE.into(), LAYOUT_SERVICE, handlers::layout(&host, world.store.clone()));
         let network = world.new_client(None);
@@ -148,7 +157,8 @@ impl World {
 
     /// Starts a node and connects it to the servers, through a gate if there is one.
     fn start_node(&self, node: Node, gate: Option<Rc<Gate>>) -> Network {
-        let (sim, sent) = (self.sim.clone(), self.sent.clone());
+        let sim = self.sim.clone();
+        let sent = self.sent.clone();
         let dial = move |to: Server, service| -> Rc<dyn Wire> {
             let wire = sim.wire(
                 node,
@@ -241,12 +251,12 @@ impl World {
     }
 
     /// Waits for a condition for at most `ms` virtual milliseconds. Returns whether it holds.
-    pub(super) async fn wait_until(&self, ms: u64, holds: impl Fn() -> bool) -> bool {
+    pub(super) async fn wait_until(&self, ms: u64, condition: impl Fn() -> bool) -> bool {
         let end = self.sim.now() + Duration::from_millis(ms);
-        while !holds() && self.sim.now() < end {
+        while !condition() && self.sim.now() < end {
             self.sleep_ms(5).await;
         }
-        holds()
+        condition()
     }
 
     /// Repairs the network, and gives the groups time to delete their old shards. Rule G3 then checks that they did.
@@ -276,7 +286,7 @@ impl World {
             client.stop();
             if !self.wait_until(1_000, is_saved).await {
                 let sentence = format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
-                return Err(unmet(DESIGN, sentence, "Your lab 3B code should take one.", Vec::new()));
+                return Err(unmet_design(sentence, "Your lab 3B code should take one."));
             }
             self.crash_group(group);
             self.start_group(group);
