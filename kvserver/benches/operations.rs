@@ -24,20 +24,21 @@ fn main() {
     measure("ten clients, recording off", 10, false);
 }
 
-fn measure(what: &str, clients: u32, record: bool) {
-    let begin = Instant::now();
+fn measure(label: &str, clients: u32, record: bool) {
+    let start = Instant::now();
     let mut records = 0;
     for seed in 0..RUNS {
         let run = run(seed, clients, record);
         assert!(matches!(run.ending, Ending::Completed), "seed {seed}: {:?}", run.ending);
         records += run.records.len() as u64;
     }
-    let (seconds, done) = (begin.elapsed().as_secs_f64(), RUNS * u64::from(clients * OPERATIONS));
+    let seconds = start.elapsed().as_secs_f64();
+    let operations = RUNS * u64::from(clients * OPERATIONS);
     println!(
-        "{what}: {:.0} operations/s, {:.0} µs and {} records per operation",
-        done as f64 / seconds,
-        seconds * 1e6 / done as f64,
-        records / done
+        "{label}: {:.0} operations/s, {:.0} µs and {} records per operation",
+        operations as f64 / seconds,
+        seconds * 1e6 / operations as f64,
+        records / operations
     );
 }
 
@@ -48,9 +49,9 @@ fn run(seed: u64, clients: u32, record: bool) -> Run {
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let through = cluster.others(&[coordinator])[0];
-        let working = (0..clients).map(|n| {
-            let mut client = cluster.client(through);
+        let follower = cluster.others(&[coordinator])[0];
+        let tasks = (0..clients).map(|n| {
+            let mut client = cluster.client(follower);
             async move {
                 for count in 0..OPERATIONS {
                     let key = format!("k{}", count % 20);
@@ -64,6 +65,6 @@ fn run(seed: u64, clients: u32, record: bool) -> Run {
                 Ok(())
             }
         });
-        futures::future::join_all(working).await.into_iter().collect()
+        futures::future::join_all(tasks).await.into_iter().collect()
     })
 }

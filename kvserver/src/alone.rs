@@ -34,11 +34,11 @@ impl LoneServer {
         let get = request.call.is_get();
         self.record(if get { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
         let outcome = self.execute(&request);
-        let told = outcome.clone();
+        let recorded = outcome.clone();
         self.record(if get {
-            Event::GetResult { op, outcome: told }
+            Event::GetResult { op, outcome: recorded }
         } else {
-            Event::PutResult { op, outcome: told }
+            Event::PutResult { op, outcome: recorded }
         });
         Response::Done(outcome)
     }
@@ -49,8 +49,9 @@ impl LoneServer {
         let outcome = self.machine.borrow_mut().execute(*op, call);
         self.executed.set(self.executed.get() + 1);
         let operation = crate::service::digest(request);
-        let (index, call, told) = (self.executed.get(), Box::new(call.clone()), outcome.clone());
-        self.record(Event::Executed { index, operation, op: *op, call, outcome: told });
+        let index = self.executed.get();
+        let call = Box::new(call.clone());
+        self.record(Event::Executed { index, operation, op: *op, call, outcome: outcome.clone() });
         outcome
     }
 

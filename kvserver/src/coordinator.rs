@@ -16,11 +16,11 @@ impl KvServer {
     /// still in progress.
     // region lab3a: serve a get as a read and propose anything else; give up at `end`, in which case the outcome of a write is unknown (§8)
     pub(crate) async fn coordinate(&self, request: &Request, end: Duration) -> Response {
-        let done = async {
+        let work = async {
             if request.call.is_get() { self.read(request).await } else { self.write(request).await }
         };
         let unknown = Response::Refused { why: Refusal::NoQuorum, taken: !request.call.is_get() };
-        until(&*self.host, end, done).await.unwrap_or(unknown)
+        until(&*self.host, end, work).await.unwrap_or(unknown)
     }
 
     /// Executes a read without appending a log entry.

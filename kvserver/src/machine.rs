@@ -61,13 +61,13 @@ impl Machine {
     /// Applies a write to the keys.
     // region lab1: implement put, append, compare-and-swap and delete as `KvCall` describes them; do not store keys with an empty value (rule K5)
     fn perform(&mut self, call: &KvCall) -> KvOutcome {
-        let held = self.keys.get(call.key()).map_or("", String::as_str);
+        let current = self.keys.get(call.key()).map_or("", String::as_str);
         let (value, outcome) = match call {
-            KvCall::Get { .. } => return KvOutcome::Value { value: held.to_owned() },
+            KvCall::Get { .. } => return KvOutcome::Value { value: current.to_owned() },
             KvCall::Put { value, .. } => (value.clone(), KvOutcome::Done {}),
-            KvCall::Append { value, .. } => (held.to_owned() + value, KvOutcome::Done {}),
+            KvCall::Append { value, .. } => (current.to_owned() + value, KvOutcome::Done {}),
             KvCall::Delete { .. } => (String::new(), KvOutcome::Done {}),
-            KvCall::Cas { from, .. } if held != from => return KvOutcome::Swapped { swapped: false },
+            KvCall::Cas { from, .. } if current != from => return KvOutcome::Swapped { swapped: false },
             KvCall::Cas { to, .. } => (to.clone(), KvOutcome::Swapped { swapped: true }),
         };
         if value.is_empty() {

@@ -31,13 +31,13 @@ impl KvServer {
         let end = self.host.now() + self.limits.no_quorum;
         let mut taken = false;
         loop {
-            let tried = match self.coordinator() {
+            let response = match self.coordinator() {
                 Some(coordinator) if coordinator == self.me => self.coordinate(request, end).await,
                 Some(coordinator) => self.pass_on(request, coordinator, end).await,
                 None => Response::Refused { why: Refusal::NoQuorum, taken: false },
             };
-            match tried {
-                Response::Refused { taken: perhaps, .. } => taken |= perhaps,
+            match response {
+                Response::Refused { taken: may_be_applied, .. } => taken |= may_be_applied,
                 done => return done,
             }
             if self.host.now() >= end {
@@ -83,12 +83,12 @@ impl KvServer {
     /// Announces to the other servers that this one has just started.
     // region lab3a: announce yourself to every other server until each has received the announcement, or until you know who the coordinator is (required by lab3a_15, not by the paper)
     pub(crate) async fn announce(&self) {
-        let mut deaf: Vec<Server> = self.peers.keys().copied().collect();
-        while !deaf.is_empty() && self.coordinator().is_none() {
-            for server in std::mem::take(&mut deaf) {
-                let soon = self.host.now() + self.limits.pause;
-                if !self.peers[&server].announce(self.me, soon).await {
-                    deaf.push(server);
+        let mut pending: Vec<Server> = self.peers.keys().copied().collect();
+        while !pending.is_empty() && self.coordinator().is_none() {
+            for server in std::mem::take(&mut pending) {
+                let deadline = self.host.now() + self.limits.pause;
+                if !self.peers[&server].announce(self.me, deadline).await {
+                    pending.push(server);
                 }
             }
             self.host.sleep_until(self.host.now() + self.limits.pause).await;

@@ -53,7 +53,7 @@ pub(crate) struct Service {
     /// The requests waiting for each operation.
     waiting: BTreeMap<Op, Vec<oneshot::Sender<KvOutcome>>>,
     /// Abandoned requests are removed when the number of waiting operations reaches this threshold.
-    tidy_at: usize,
+    cleanup_at: usize,
     hooks: Box<dyn MachineHooks>,
 }
 
@@ -62,8 +62,14 @@ const MIN_CLEANUP: usize = 64;
 
 impl Service {
     pub(crate) fn new(hooks: Box<dyn MachineHooks>) -> Service {
-        let (machine, applied, term, waiting) = Default::default();
-        Service { machine, applied, term, waiting, tidy_at: MIN_CLEANUP, hooks }
+        Service {
+            machine: LiveMachine::default(),
+            applied: 0,
+            term: 0,
+            waiting: BTreeMap::new(),
+            cleanup_at: MIN_CLEANUP,
+            hooks,
+        }
     }
 
     /// Makes the log drive a group's shards instead of a single machine.
@@ -111,8 +117,10 @@ impl Service {
         let shard = shard_of(call.key());
         self.applied = index;
         if recorder.is_enabled() {
-            let (operation, call, told) = (xxh3_64(command), Box::new(call), outcome.clone());
-            recorder.record(Event::Executed { index, operation, op, call, outcome: told }, None, None);
+            let operation = xxh3_64(command);
+            let event =
+                Event::Executed { index, operation, op, call: Box::new(call), outcome: outcome.clone() };
+            recorder.record(event, None, None);
         }
         if let Some(group) = &self.machine.group {
             group.record_entry(index, shard);
@@ -125,12 +133,12 @@ impl Service {
 
     /// Returns a receiver for the outcome of the operation's next execution.
     pub(crate) fn await_execution(&mut self, op: Op) -> oneshot::Receiver<KvOutcome> {
-        if self.waiting.len() >= self.tidy_at {
+        if self.waiting.len() >= self.cleanup_at {
             self.waiting.retain(|_, waiters| {
                 waiters.retain(|waiter| !waiter.is_closed());
                 !waiters.is_empty()
             });
-            self.tidy_at = MIN_CLEANUP.max(2 * self.waiting.len());
+            self.cleanup_at = MIN_CLEANUP.max(2 * self.waiting.len());
         }
         let (waiter, outcome) = oneshot::channel();
         self.waiting.entry(op).or_default().push(waiter);

@@ -25,15 +25,15 @@ impl KvServer {
     /// Takes a snapshot if the log has become too long. Called after each executed command.
     // region lab3b: pass Raft a snapshot as of the last executed index when the log is larger than both log_bytes and the last snapshot, one snapshot at a time (§7)
     pub(crate) fn trim_log(&self) {
-        let Some(most) = self.limits.log_bytes else { return };
+        let Some(limit) = self.limits.log_bytes else { return };
         let Some(raft) = self.raft.get() else { return };
         // The log may grow to the size of the last snapshot. This keeps the bytes written proportional to what clients
         // write, and lets a transfer of the last snapshot finish before that snapshot is replaced.
-        let most = most.max(raft.snapshot_bytes());
+        let limit = limit.max(raft.snapshot_bytes());
         // The last snapshot is durable. The log may still be long, because it keeps the entries that had not been
         // executed yet.
-        let done = raft.snapshot_index() >= self.snapshot_at.get();
-        if done && raft.live_bytes() > most {
+        let is_durable = raft.snapshot_index() >= self.snapshot_at.get();
+        if is_durable && raft.live_bytes() > limit {
             let service = self.service.borrow();
             self.snapshot_at.set(service.applied);
             raft.snapshot(service.applied, service.machine.snapshot());

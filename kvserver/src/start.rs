@@ -120,23 +120,23 @@ impl KvServer {
         }));
         let deliver_to = server.clone();
         let deliver = Box::new(move |delivery| {
-            let grown = deliver_to.service.borrow_mut().deliver(delivery, deliver_to.host.recorder());
-            if grown && deliver_to.limits.log_bytes.is_some() {
+            let has_grown = deliver_to.service.borrow_mut().deliver(delivery, deliver_to.host.recorder());
+            if has_grown && deliver_to.limits.log_bytes.is_some() {
                 deliver_to.trim_log();
             }
         });
         let raft = start(peers.into_iter().map(|peer| (peer.server, peer.raft)).collect(), deliver)?;
         // Cannot fail: nothing else sets it.
         let _ = server.raft.set(Replica { raft, host: host.clone(), group });
-        let announcing = server.clone();
-        host.spawn(Box::pin(async move { announcing.announce().await }));
+        let announcer = server.clone();
+        host.spawn(Box::pin(async move { announcer.announce().await }));
         Ok(server)
     }
 
-    /// Calls `look` with the machine, plus the index and term of the last executed entry.
-    pub fn with_machine<T>(&self, look: impl FnOnce(&Machine, (Index, Term)) -> T) -> T {
+    /// Calls `f` with the machine, plus the index and term of the last executed entry.
+    pub fn with_machine<T>(&self, f: impl FnOnce(&Machine, (Index, Term)) -> T) -> T {
         let service = self.service.borrow();
-        look(&service.machine, (service.applied, service.term))
+        f(&service.machine, (service.applied, service.term))
     }
 
     /// Returns a receiver for the outcome of the operation's next execution on this server.
@@ -150,12 +150,12 @@ impl KvServer {
     }
 
     /// Refuses a request from a client, or one forwarded by another server, without processing it.
-    pub fn refuse(&self, request: &Request, forwarded_by: Option<Server>, why: Refusal) -> Response {
+    pub fn refuse(&self, request: &Request, forwarded_by: Option<Server>, reason: Refusal) -> Response {
         match forwarded_by {
             Some(from) => self.forward_received(request, from),
             None => self.received(request),
         }
-        self.answers(request, Response::Refused { why, taken: false })
+        self.answers(request, Response::Refused { why: reason, taken: false })
     }
 
     /// Returns the size in bytes that a snapshot would have if taken now.
@@ -191,7 +191,8 @@ impl KvServer {
 
     /// Records the response to a request and returns it.
     pub(crate) fn answers(&self, request: &Request, response: Response) -> Response {
-        let (op, get): (Op, bool) = (request.op, request.call.is_get());
+        let op = request.op;
+        let get = request.call.is_get();
         let outcome = match &response {
             Response::Done(outcome) => outcome.clone(),
             Response::Refused { taken: true, .. } => KvOutcome::Unknown {},

@@ -65,7 +65,8 @@ impl GroupServer {
     /// not the leader or loses its leadership.
     pub(super) async fn replicate(&self, command: Command) -> Option<Reply> {
         let from = incoming().map_or(Node::from(self.server.me), |incoming| incoming.from);
-        let (raft, (entry, reply)) = (self.server.raft(), self.state.prepare(from, &command));
+        let raft = self.server.raft();
+        let (entry, reply) = self.state.prepare(from, &command);
         let (_, term) = raft.propose(entry).await.ok()?;
         let deposed = async {
             while raft.get_state() == (term, true) {
@@ -78,18 +79,24 @@ impl GroupServer {
 
 impl GroupRpc for GroupServer {
     async fn command(self, _: Context, command: Command) -> Option<Reply> {
-        let (incoming, shard) = (incoming()?, command.shard);
+        let incoming = incoming()?;
+        let shard = command.shard;
         assert!(
             shard < SHARDS,
             "{} sent a command for shard {shard}, but the last shard is {}",
             incoming.from,
             SHARDS - 1
         );
-        let (recorder, what) = (self.server.host.recorder(), variant_name(&command.step));
-        recorder.record(Event::ShardRecv { from: incoming.from, shard, what }, None, incoming.stamp);
+        let recorder = self.server.host.recorder();
+        let name = variant_name(&command.step);
+        recorder.record(Event::ShardRecv { from: incoming.from, shard, what: name }, None, incoming.stamp);
         let reply = self.on_command(command).await;
-        let what = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);
-        reply_with_stamp(recorder.record(Event::ShardSend { to: incoming.from, shard, what }, None, None));
+        let name = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);
+        reply_with_stamp(recorder.record(
+            Event::ShardSend { to: incoming.from, shard, what: name },
+            None,
+            None,
+        ));
         reply
     }
 }

@@ -34,14 +34,14 @@ pub(super) struct GroupState {
 
 /// Returns what a group has of a shard.
 fn observe(group: &Group, shard: Shard) -> Holding {
-    let held = group.held(shard).map(|machine| machine.keys());
-    let status = match (group.serve_get(&format!("k{shard}")), held) {
+    let stored = group.held(shard).map(|machine| machine.keys());
+    let status = match (group.serve_get(&format!("k{shard}")), stored) {
         (Some(_), _) => ShardStatus::Serving,
         (None, Some(_)) => ShardStatus::Frozen,
         (None, None) => return Holding::default(),
     };
     let empty = BTreeMap::new();
-    let keys = held.unwrap_or(&empty);
+    let keys = stored.unwrap_or(&empty);
     Holding {
         status,
         keys: keys.values().filter(|value| !value.is_empty()).count() as u32,
@@ -51,15 +51,29 @@ fn observe(group: &Group, shard: Shard) -> Holding {
 
 /// Returns what a group has of each shard, and the same as a list without the absent shards.
 fn observe_all(group: &Group) -> ([Holding; SHARDS], Vec<(Shard, Holding)>) {
-    let all: [Holding; SHARDS] = std::array::from_fn(|shard| observe(group, shard));
-    (all, all.into_iter().enumerate().filter(|(_, holding)| holding.status != ShardStatus::Absent).collect())
+    let holdings: [Holding; SHARDS] = std::array::from_fn(|shard| observe(group, shard));
+    (
+        holdings,
+        holdings
+            .into_iter()
+            .enumerate()
+            .filter(|(_, holding)| holding.status != ShardStatus::Absent)
+            .collect(),
+    )
 }
 
 impl GroupState {
     pub(super) fn new(me: GroupId, first: ShardConfig, recorder: Recorder) -> GroupState {
         let group = RefCell::new(Group::new(me, &first));
-        let (applied, recorded, waiting) = Default::default();
-        GroupState { me, first, recorder, group, applied, recorded, waiting }
+        GroupState {
+            me,
+            first,
+            recorder,
+            group,
+            applied: Cell::new(0),
+            recorded: RefCell::default(),
+            waiting: RefCell::default(),
+        }
     }
 
     /// Records the initial shards, unless the server has already restored a snapshot.
@@ -70,8 +84,8 @@ impl GroupState {
     }
 
     fn record_restored(&self) {
-        let (all, shards) = observe_all(&self.group.borrow());
-        self.recorded.replace(all);
+        let (holdings, shards) = observe_all(&self.group.borrow());
+        self.recorded.replace(holdings);
         self.recorder.record(Event::ShardsRestored { index: self.applied.get(), shards }, None, None);
     }
 
@@ -111,11 +125,11 @@ impl ShardedState for GroupState {
 
     fn record_entry(&self, index: Index, target: Shard) {
         self.applied.set(index);
-        let (all, _) = observe_all(&self.group.borrow());
-        let before = self.recorded.replace(all);
-        let others = (0..SHARDS).filter(|shard| *shard != target && all[*shard] != before[*shard]);
+        let (holdings, _) = observe_all(&self.group.borrow());
+        let before = self.recorded.replace(holdings);
+        let others = (0..SHARDS).filter(|shard| *shard != target && holdings[*shard] != before[*shard]);
         for shard in std::iter::once(target).chain(others) {
-            self.recorder.record(Event::ShardState { index, shard, holding: all[shard] }, None, None);
+            self.recorder.record(Event::ShardState { index, shard, holding: holdings[shard] }, None, None);
         }
     }
 
@@ -123,7 +137,9 @@ impl ShardedState for GroupState {
         let Some(Ok((from, command))) = entry.strip_prefix(PREFIX).map(decode::<(Node, Command)>) else {
             return false;
         };
-        let (shard, config, step) = (command.shard, command.config, variant_name(&command.step));
+        let shard = command.shard;
+        let config = command.config;
+        let step = variant_name(&command.step);
         let reply = self.group.borrow_mut().apply(command);
         let event = Event::ShardCommand { index, from, shard, config, step, reply: variant_name(&reply) };
         self.recorder.record(event, None, None);
@@ -136,7 +152,8 @@ impl ShardedState for GroupState {
     }
 
     fn save(&self) -> (Index, Vec<u8>) {
-        let (index, bytes) = (self.applied.get(), self.group.borrow().save_shards());
+        let index = self.applied.get();
+        let bytes = self.group.borrow().save_shards();
         let (_, shards) = observe_all(&self.decode(&bytes));
         self.recorder.record(Event::ShardsSaved { index, shards }, None, None);
         (index, bytes)
