@@ -7,7 +7,7 @@ use crate::auth::{AuthRequest, AuthResponse};
 use crate::join::JoinToken;
 use crate::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::AuthError;
-use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Pair, Read, Refusal, Revision};
+use kv_store::{Answer, Bytes, Command, CommandError, Event, Keys, LeaseId, Pair, Read, Revision};
 use labrpc::End;
 use raftlab_types::{Index, Role, Server, Term};
 use raftlab_types::{KvCall, KvOutcome};
@@ -290,7 +290,7 @@ pub struct Check {
 }
 
 /// The store's response to a request, or why the request did not reach it.
-pub type StoreResult<T> = Result<Result<T, Refusal>, NodeError>;
+pub type StoreResult<T> = Result<Result<T, CommandError>, NodeError>;
 
 /// An ordered batch of events for the watched keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

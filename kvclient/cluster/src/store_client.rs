@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, Options, describe_rpc_error};
 use crate::protocol::{Consistency, Events, NodeClient, NodeError};
 use futures::StreamExt;
 use kv_store::auth::AuthError;
-use kv_store::{Answer, Command, Keys, LeaseId, Read, Refusal, Revision};
+use kv_store::{Answer, Command, CommandError, Keys, LeaseId, Read, Revision};
 use kvclient::KvError;
 use labrpc::context;
 use portable_tokio::time::{Instant, sleep, timeout_at};
@@ -34,10 +34,12 @@ pub enum Failure {
     Cluster(String),
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Failure {
+impl From<CommandError> for Failure {
+    fn from(refusal: CommandError) -> Failure {
         match refusal {
-            Refusal::NoLease | Refusal::Compacted(_) | Refusal::Future(_) => Failure::No(refusal.to_string()),
+            CommandError::NoLease | CommandError::Compacted(_) | CommandError::Future(_) => {
+                Failure::No(refusal.to_string())
+            }
             _ => Failure::Usage(refusal.to_string()),
         }
     }
@@ -222,7 +224,7 @@ impl StoreClient {
             match self.execute(&Command::Grant { lease, seconds: seconds.into() }).await {
                 Ok(_) => return Ok(lease),
                 // Another client has chosen the same random ID.
-                Err(Failure::Usage(reason)) if reason == Refusal::LeaseExists.to_string() => {}
+                Err(Failure::Usage(reason)) if reason == CommandError::LeaseExists.to_string() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -233,7 +235,7 @@ impl StoreClient {
         let seconds = self.ask(async |node| node.renew(context(), vec![lease]).await).await?;
         match seconds.first() {
             Some(seconds) if *seconds > 0 => Ok(*seconds),
-            _ => Err(Refusal::NoLease.into()),
+            _ => Err(CommandError::NoLease.into()),
         }
     }
 

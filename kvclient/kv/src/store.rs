@@ -8,7 +8,7 @@ use clap::Args;
 use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, Events};
 use kv_store::{
-    Bytes, Command, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read, Refusal, Revision,
+    Bytes, Command, CommandError, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read, Revision,
 };
 use labrpc::context;
 use std::io::Read as _;
@@ -141,6 +141,6 @@ pub(crate) async fn leases(requester: &Requester, as_json: bool) -> Result<(), F
 
 pub(crate) async fn remaining(requester: &Requester, lease: LeaseId) -> Result<(), Failure> {
     let left = requester.ask(async |node| node.remaining(context(), lease).await).await?;
-    let (left, granted) = left.ok_or(Refusal::NoLease)?;
+    let (left, granted) = left.ok_or(CommandError::NoLease)?;
     print(&format!("{left} s remaining of {granted} s\n"))
 }

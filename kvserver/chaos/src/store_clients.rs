@@ -10,8 +10,8 @@ use crate::phase::Phase;
 use kv_cluster::protocol::{Consistency, Events, NodeError, StoreResult};
 use kv_cluster::{Cluster, NodeClient};
 use kv_store::{
-    Answer, Command, Compare, Done, Event, Keys, LeaseId, Operand, Operation, Put, Read, Refusal, Relation,
-    Revision, Txn,
+    Answer, Command, CommandError, Compare, Done, Event, Keys, LeaseId, Operand, Operation, Put, Read,
+    Relation, Revision, Txn,
 };
 use labrpc::context;
 use rand::{RngExt, SeedableRng};
@@ -154,7 +154,7 @@ async fn run_watcher(
             let (_, node) = &nodes[server % nodes.len()];
             let told: Result<StoreResult<Events>, RpcError> =
                 node.events(context(), keys.clone(), Some(from), 300).await;
-            if let Ok(Ok(Err(Refusal::Compacted(oldest)))) = told
+            if let Ok(Ok(Err(CommandError::Compacted(oldest)))) = told
                 && seen.borrow().received[place].is_empty()
             {
                 // A recovered cluster starts with a revision far above the previous ones.

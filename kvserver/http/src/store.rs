@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, Events};
-use kv_store::{Answer, Command, Done, Keys, LeaseId, Operation, Read, Refusal, Revision};
+use kv_store::{Answer, Command, CommandError, Done, Keys, LeaseId, Operation, Read, Revision};
 use labrpc::context;
 use serde::Deserialize;
 use serde_json::{Value, json as object};
@@ -21,11 +21,11 @@ use std::io;
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 
 /// Converts an error from the store.
-fn store_error(why: &Refusal) -> ApiError {
+fn store_error(why: &CommandError) -> ApiError {
     let status = match why {
-        Refusal::Compacted(_) => StatusCode::GONE,
-        Refusal::NoLease => StatusCode::NOT_FOUND,
-        Refusal::LeaseExists => StatusCode::CONFLICT,
+        CommandError::Compacted(_) => StatusCode::GONE,
+        CommandError::NoLease => StatusCode::NOT_FOUND,
+        CommandError::LeaseExists => StatusCode::CONFLICT,
         _ => StatusCode::BAD_REQUEST,
     };
     ApiError::new(status, why.to_string())
@@ -143,14 +143,14 @@ pub(crate) async fn renew(app: App, Path(name): Path<String>) -> Result<Response
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
-        _ => Err(store_error(&Refusal::NoLease)),
+        _ => Err(store_error(&CommandError::NoLease)),
     }
 }
 
 pub(crate) async fn remaining(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
     let lease = parse_lease(&name)?;
     let left = app.await_response(app.node.remaining(context(), lease)).await??;
-    let (left, granted) = left.ok_or_else(|| store_error(&Refusal::NoLease))?;
+    let (left, granted) = left.ok_or_else(|| store_error(&CommandError::NoLease))?;
     let mut told = lease_json(lease, granted);
     told["left"] = left.into();
     Ok(json(StatusCode::OK, &told))

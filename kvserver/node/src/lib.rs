@@ -1,8 +1,8 @@
 //! A production server: runs the students' Raft with either the store or the lab service, on a real disk and a real
 //! network.
 //!
-//! [`Node::start`] starts a dedicated thread for the server, because nothing in it is `Send`. Other threads, such as
-//! the HTTP server's, send requests through [`Node::client`]; other programs use `kv-cluster`.
+//! [`ServerThread::start`] starts a dedicated thread for the server, because nothing in it is `Send`. Other threads, such as
+//! the HTTP server's, send requests through [`ServerThread::client`]; other programs use `kv-cluster`.
 //!
 //! ```text
 //! listeners ─▶ acceptor (handshake) ─▶ Raft, key/value protocol, NodeRpc, files of snapshots
@@ -44,7 +44,7 @@ pub use error::StartError;
 pub use lifecycle::open::Opened;
 pub use lifecycle::process::{Exit, Process, Running};
 pub use lifecycle::recover::RecoveryReport;
-pub use node::{Handle, Node, NodeClient};
+pub use node::{Handle, NodeClient, ServerThread};
 pub use offline::{adopt, last_entry, recover, restore};
 pub use settings::{Service, Settings};
 pub use storage::directory::DataDir;

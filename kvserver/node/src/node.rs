@@ -55,7 +55,7 @@ impl Handle {
 }
 
 /// A running server. Dropping it stops the server.
-pub struct Node {
+pub struct ServerThread {
     handle: Handle,
     metrics: Arc<Metrics>,
     address: SocketAddr,
@@ -65,12 +65,12 @@ pub struct Node {
     thread: Option<JoinHandle<Result<(), StartError>>>,
 }
 
-impl Node {
+impl ServerThread {
     /// Starts a server, and returns once it is listening.
     ///
     /// # Errors
     /// Returns an error if the server cannot start, as described by [`StartError`].
-    pub fn start(settings: Settings) -> Result<Node, StartError> {
+    pub fn start(settings: Settings) -> Result<ServerThread, StartError> {
         // Validate the settings before anything is written.
         settings.check()?;
         let (handle, requests) = mpsc::unbounded_channel();
@@ -94,7 +94,7 @@ impl Node {
         let thread = thread
             .map_err(|error| StartError::Other(format!("cannot start the server's thread: {error}")))?;
         match startup_receiver.recv() {
-            Ok(Ok(address)) => Ok(Node {
+            Ok(Ok(address)) => Ok(ServerThread {
                 handle: Handle(handle),
                 metrics,
                 address,
@@ -165,7 +165,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for ServerThread {
     fn drop(&mut self) {
         self.request_stop();
         let _ = self.join();

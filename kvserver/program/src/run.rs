@@ -7,7 +7,7 @@ use crate::settings::{Plan, Settings};
 use crate::{Failure, identity, log, stop, system};
 use kv_cluster::auth::Client;
 use kv_http::{Backend, Forwarder, HttpServer, Sessions};
-use kv_node::Node;
+use kv_node::ServerThread;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -67,7 +67,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let Plan { server: mut settings, http_addresses: places, tls, sockets, .. } = plan;
     let (me, data) = (settings.me, settings.data.display().to_string());
     settings.listen = listeners.cluster.to_string();
-    let node = Node::start(settings).map_err(|why| Failure::failed(format!("{me} cannot start: {why}")))?;
+    let node =
+        ServerThread::start(settings).map_err(|why| Failure::failed(format!("{me} cannot start: {why}")))?;
     let follow = sockets.cluster.place.watch_dns(vec![node.address()], node.sockets());
     follow.map_err(|why| Failure::failed(format!("cannot start a thread: {why}")))?;
     if let (Some(socket), Some(place)) = (&listeners.etcd, &sockets.etcd) {

@@ -102,7 +102,7 @@ impl Event {
 
 /// Why a command was refused. A refused command has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
-pub enum Refusal {
+pub enum CommandError {
     /// A key is empty.
     #[error("the key must not be empty")]
     NoKey,

@@ -2,7 +2,7 @@
 
 use crate::history::Change;
 use crate::versions::{Version, Versions};
-use crate::{Bytes, Event, Keys, Refusal, Revision, Store};
+use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
 use std::collections::BTreeMap;
 
 /// The maximum size of the values in one batch of events. The last revision of a batch may exceed it.
@@ -129,13 +129,13 @@ impl Store {
         keys: &Keys,
         from: Revision,
         limit: usize,
-    ) -> Result<(Vec<Event>, Revision), Refusal> {
+    ) -> Result<(Vec<Event>, Revision), CommandError> {
         if from < self.compacted {
-            return Err(Refusal::Compacted(self.compacted));
+            return Err(CommandError::Compacted(self.compacted));
         }
         // A client that resumes at the first revision after a gap has seen everything before the gap.
         if let Some(first) = self.gap_end(from - 1).filter(|first| from < *first) {
-            return Err(Refusal::Compacted(first));
+            return Err(CommandError::Compacted(first));
         }
         let first = self.changes.position_of(from);
         let mut events = Vec::new();

@@ -3,10 +3,10 @@
 //! Commands are fully validated before anything is written: first the operations to execute are selected, then all of
 //! them are checked.
 
-use crate::store::Lease;
+use crate::store::LeaseState;
 use crate::versions::{Version, Versions};
 use crate::{
-    Answer, Bytes, Command, Delete, Done, LeaseId, Operation, Pair, Put, Read, Refusal, Revision, Store,
+    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read, Revision, Store,
 };
 
 /// An operation to execute. For a transaction, contains only the selected branch.
@@ -19,7 +19,10 @@ enum Planned<'a> {
 
 impl Planned<'_> {
     /// Calls `visit` for each operation to execute, in order.
-    fn try_for_each(&self, visit: &mut impl FnMut(&Self) -> Result<(), Refusal>) -> Result<(), Refusal> {
+    fn try_for_each(
+        &self,
+        visit: &mut impl FnMut(&Self) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
         match self {
             Planned::Txn(_, branch) => branch.iter().try_for_each(|step| step.try_for_each(visit)),
             step => visit(step),
@@ -28,7 +31,7 @@ impl Planned<'_> {
 
     /// Checks that no put preserves the value or lease of a key that an earlier operation deletes. etcd crashes if one
     /// does.
-    fn check_preserved_keys(&self) -> Result<(), Refusal> {
+    fn check_preserved_keys(&self) -> Result<(), CommandError> {
         let mut deletes: Vec<&Delete> = Vec::new();
         self.try_for_each(&mut |step| {
             match step {
@@ -36,7 +39,7 @@ impl Planned<'_> {
                 Planned::Put(put)
                     if put.preserves() && deletes.iter().any(|step| step.keys.contains(&put.key)) =>
                 {
-                    return Err(Refusal::NothingToKeep);
+                    return Err(CommandError::NothingToKeep);
                 }
                 _ => {}
             }
@@ -63,7 +66,7 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error, and changes nothing, if the command is invalid.
-    pub fn execute(&mut self, command: &Command) -> Result<Answer, Refusal> {
+    pub fn execute(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let mut pending = PendingRevision { revision: self.revision + 1, changes: 0 };
         let done = match command {
             Command::Do(operation) => {
@@ -91,10 +94,10 @@ impl Store {
             }
             Command::Compact(revision) => {
                 if *revision <= self.compacted {
-                    return Err(Refusal::Compacted(self.compacted));
+                    return Err(CommandError::Compacted(self.compacted));
                 }
                 if *revision > self.revision {
-                    return Err(Refusal::Future(self.revision));
+                    return Err(CommandError::Future(self.revision));
                 }
                 self.compact(*revision);
                 Done::Settled
@@ -103,13 +106,13 @@ impl Store {
                 // ID 0 stands for "no lease".
                 let is_valid = if matches!(command, Command::Grant { .. }) { *lease > 0 } else { *lease < 0 };
                 if !is_valid || self.leases.contains_key(lease) {
-                    return Err(Refusal::LeaseExists);
+                    return Err(CommandError::LeaseExists);
                 }
-                self.leases.insert(*lease, Lease { seconds: *seconds, ..Lease::default() });
+                self.leases.insert(*lease, LeaseState { seconds: *seconds, ..LeaseState::default() });
                 Done::Settled
             }
             Command::Revoke(lease) => {
-                let revoked = self.leases.remove(lease).ok_or(Refusal::NoLease)?;
+                let revoked = self.leases.remove(lease).ok_or(CommandError::NoLease)?;
                 for key in &revoked.keys {
                     self.delete_key(key, &mut pending);
                 }
@@ -128,7 +131,7 @@ impl Store {
     ///
     /// # Panics
     /// Panics if the operation [can write](Operation::only_reads).
-    pub fn execute_read_only(&self, operation: &Operation) -> Result<Answer, Refusal> {
+    pub fn execute_read_only(&self, operation: &Operation) -> Result<Answer, CommandError> {
         Ok(self.evaluate(&self.plan_and_check(operation)?))
     }
 
@@ -159,7 +162,7 @@ impl Store {
         }
     }
 
-    fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<Planned<'a>, Refusal> {
+    fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<Planned<'a>, CommandError> {
         let planned = self.plan(operation);
         // If both a write and a read are invalid, etcd reports the write error.
         planned.try_for_each(&mut |step| {
@@ -171,12 +174,12 @@ impl Store {
         Ok(planned)
     }
 
-    fn check_put(&self, put: &Put) -> Result<(), Refusal> {
+    fn check_put(&self, put: &Put) -> Result<(), CommandError> {
         if put.preserves() && self.current(&put.key).is_none() {
-            return Err(Refusal::NothingToKeep);
+            return Err(CommandError::NothingToKeep);
         }
         let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
-        if is_known { Ok(()) } else { Err(Refusal::NoLease) }
+        if is_known { Ok(()) } else { Err(CommandError::NoLease) }
     }
 
     fn perform(&mut self, planned: &Planned<'_>, pending: &mut PendingRevision) -> Answer {

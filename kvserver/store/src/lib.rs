@@ -33,7 +33,7 @@ mod validate;
 mod versions;
 mod waiting;
 
-pub use answer::{Answer, Done, Event, Pair, ReadResult, Refusal};
+pub use answer::{Answer, CommandError, Done, Event, Pair, ReadResult};
 pub use authorize::Requirement;
 pub use bytes::Bytes;
 pub use history::DEFAULT_HISTORY_BYTES;

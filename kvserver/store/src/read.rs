@@ -2,8 +2,8 @@
 
 use crate::versions::{Version, Versions};
 use crate::{
-    Answer, Bytes, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult, Refusal, Relation, Revision,
-    Store,
+    Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult, Relation,
+    Revision, Store,
 };
 use std::ops::Bound;
 
@@ -12,9 +12,9 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error if the key is empty or the revision is not available.
-    pub fn read(&self, read: &Read) -> Result<Answer, Refusal> {
+    pub fn read(&self, read: &Read) -> Result<Answer, CommandError> {
         if read.keys.first().is_empty() {
-            return Err(Refusal::NoKey);
+            return Err(CommandError::NoKey);
         }
         self.check_revision(read)?;
         Ok(Answer { revision: self.revision, done: Done::Read(self.execute_read(read)) })
@@ -24,7 +24,7 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error if the revision is not available.
-    pub fn page(&self, keys: &Keys, revision: Revision, limit: usize) -> Result<Vec<Pair>, Refusal> {
+    pub fn page(&self, keys: &Keys, revision: Revision, limit: usize) -> Result<Vec<Pair>, CommandError> {
         Ok(self.scan_at(keys, revision)?.take(limit).collect())
     }
 
@@ -36,7 +36,7 @@ impl Store {
         &self,
         keys: &Keys,
         revision: Revision,
-    ) -> Result<impl Iterator<Item = Pair> + use<'_>, Refusal> {
+    ) -> Result<impl Iterator<Item = Pair> + use<'_>, CommandError> {
         self.check_revision(&Read { revision: Some(revision), ..Read::of(keys.clone()) })?;
         Ok(self.in_range(keys).filter_map(move |(key, versions)| versions.at(revision)?.pair(key)))
     }
@@ -46,11 +46,13 @@ impl Store {
         self.in_range(keys).filter_map(|(key, versions)| versions.last().pair(key))
     }
 
-    pub(crate) fn check_revision(&self, read: &Read) -> Result<(), Refusal> {
+    pub(crate) fn check_revision(&self, read: &Read) -> Result<(), CommandError> {
         match read.revision {
-            Some(revision) if revision > self.revision => Err(Refusal::Future(self.revision)),
-            Some(revision) if revision < self.compacted => Err(Refusal::Compacted(self.compacted)),
-            Some(revision) => self.gap_end(revision).map_or(Ok(()), |first| Err(Refusal::Compacted(first))),
+            Some(revision) if revision > self.revision => Err(CommandError::Future(self.revision)),
+            Some(revision) if revision < self.compacted => Err(CommandError::Compacted(self.compacted)),
+            Some(revision) => {
+                self.gap_end(revision).map_or(Ok(()), |first| Err(CommandError::Compacted(first)))
+            }
             None => Ok(()),
         }
     }

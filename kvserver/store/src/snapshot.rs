@@ -5,7 +5,7 @@
 //! memory are left out.
 
 use crate::auth::Auth;
-use crate::store::Lease;
+use crate::store::LeaseState;
 use crate::versions::{Version, Versions};
 use crate::{Bytes, LeaseId, Revision, Store};
 use serde::{Deserialize, Serialize};
@@ -130,7 +130,7 @@ impl StoreBuilder {
     pub fn new(head: Head, max_history_bytes: u64) -> StoreBuilder {
         let mut store = Store::with_history(max_history_bytes);
         (store.revision, store.compacted, store.gaps) = (head.revision, head.compacted, head.gaps);
-        let lease = |(id, seconds)| (id, Lease { seconds, ..Lease::default() });
+        let lease = |(id, seconds)| (id, LeaseState { seconds, ..LeaseState::default() });
         store.leases = head.leases.into_iter().map(lease).collect();
         StoreBuilder { store, changes: Vec::new() }
     }

@@ -23,7 +23,7 @@ pub struct Store {
     /// The total size of all versions of all keys.
     pub(crate) bytes: u64,
     pub(crate) changes: Changes,
-    pub(crate) leases: BTreeMap<LeaseId, Lease>,
+    pub(crate) leases: BTreeMap<LeaseId, LeaseState>,
     /// State that the servers replicate for their own use. It has no revisions, and clients' reads do not see it.
     pub(crate) metadata: BTreeMap<String, Bytes>,
     pub(crate) auth: Auth,
@@ -34,7 +34,7 @@ pub struct Store {
 
 /// A lease and the keys attached to it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Lease {
+pub(crate) struct LeaseState {
     pub(crate) seconds: i64,
     pub(crate) keys: BTreeSet<Bytes>,
 }

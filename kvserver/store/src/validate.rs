@@ -1,6 +1,6 @@
 //! Validates operations without access to the store.
 
-use crate::{Bytes, Delete, Keys, Operation, Refusal, Txn};
+use crate::{Bytes, CommandError, Delete, Keys, Operation, Txn};
 use std::collections::BTreeSet;
 
 /// The maximum number of conditions in a transaction, and of operations in each of its branches. A nested transaction
@@ -12,7 +12,7 @@ impl Operation {
     ///
     /// # Errors
     /// Returns an error if the operation is invalid.
-    pub fn check(&self) -> Result<(), Refusal> {
+    pub fn check(&self) -> Result<(), CommandError> {
         check(self, MAX_OPERATIONS)?;
         if self.has_one_step() { Ok(()) } else { changes(std::slice::from_ref(self)).map(drop) }
     }
@@ -30,28 +30,28 @@ impl Operation {
     ///
     /// # Errors
     /// Returns an error if etcd refuses the operation.
-    pub fn check_like_etcd(&self) -> Result<(), Refusal> {
+    pub fn check_like_etcd(&self) -> Result<(), CommandError> {
         check(self, MAX_OPERATIONS)?;
         changes_seen_by_etcd(std::slice::from_ref(self)).map(drop)
     }
 }
 
-fn check(operation: &Operation, max_operations: usize) -> Result<(), Refusal> {
+fn check(operation: &Operation, max_operations: usize) -> Result<(), CommandError> {
     match operation {
         Operation::Read(read) => check_key(read.keys.first()),
         Operation::Put(put) => check_key(&put.key),
         Operation::Delete(delete) => check_key(delete.keys.first()),
         Operation::Txn(Txn { compare, success, failure }) => {
             let count = compare.len().max(success.len()).max(failure.len());
-            let remaining = max_operations.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
+            let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
             compare.iter().try_for_each(|item| check_key(item.keys.first()))?;
             success.iter().chain(failure).try_for_each(|item| check(item, remaining))
         }
     }
 }
 
-fn check_key(key: &Bytes) -> Result<(), Refusal> {
-    if key.is_empty() { Err(Refusal::NoKey) } else { Ok(()) }
+fn check_key(key: &Bytes) -> Result<(), CommandError> {
+    if key.is_empty() { Err(CommandError::NoKey) } else { Ok(()) }
 }
 
 /// The keys changed by a list of operations.
@@ -73,9 +73,9 @@ impl<'a> Changes<'a> {
 
     /// Adds the changes of a later operation in the same branch. Deleting a key twice is allowed, because the second
     /// deletion has no effect.
-    fn append(&mut self, next: Changes<'a>) -> Result<(), Refusal> {
+    fn append(&mut self, next: Changes<'a>) -> Result<(), CommandError> {
         if self.conflicts_with_writes(&next) || Changes::overlaps(&self.written, &next.deleted) {
-            return Err(Refusal::ChangedTwice);
+            return Err(CommandError::ChangedTwice);
         }
         self.merge(next);
         Ok(())
@@ -93,7 +93,7 @@ impl<'a> Changes<'a> {
 }
 
 /// Returns the changes made by these operations, executed in order.
-fn changes(operations: &[Operation]) -> Result<Changes<'_>, Refusal> {
+fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut total = Changes::default();
     for operation in operations {
         total.append(match operation {
@@ -112,7 +112,7 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, Refusal> {
 }
 
 /// Like [`changes`], but in etcd's order: a branch's own deletions, then its nested transactions, then its own puts.
-fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Refusal> {
+fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
     sorted.sort_by_key(|operation| {
         (matches!(operation, Operation::Put(_)), matches!(operation, Operation::Txn(_)))
@@ -131,7 +131,7 @@ fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Refusal
             }
         }
         if total.conflicts_with_writes(&next) {
-            return Err(Refusal::ChangedTwice);
+            return Err(CommandError::ChangedTwice);
         }
         total.merge(next);
     }

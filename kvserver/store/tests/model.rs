@@ -40,7 +40,7 @@ impl Model {
         self.states.len() as Revision
     }
 
-    fn execute(&mut self, command: &Command) -> Result<Answer, Refusal> {
+    fn execute(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let state = self.states.last().expect("the first state always exists").clone();
         let mut draft =
             Draft { before: state.clone(), state, changed: Vec::new(), revision: self.last() + 1 };
@@ -56,10 +56,10 @@ impl Model {
                 self.perform(operation, &mut draft).done
             }
             Command::Compact(revision) if *revision <= self.compacted => {
-                return Err(Refusal::Compacted(self.compacted));
+                return Err(CommandError::Compacted(self.compacted));
             }
             Command::Compact(revision) if *revision > self.last() => {
-                return Err(Refusal::Future(self.last()));
+                return Err(CommandError::Future(self.last()));
             }
             Command::Compact(revision) => {
                 self.compacted = *revision;
@@ -68,10 +68,10 @@ impl Model {
             Command::Grant { lease, .. } | Command::GrantNegative { lease, .. }
                 if !self.leases.insert(*lease) =>
             {
-                return Err(Refusal::LeaseExists);
+                return Err(CommandError::LeaseExists);
             }
             Command::Grant { .. } | Command::GrantNegative { .. } => Done::Settled,
-            Command::Revoke(lease) if !self.leases.remove(lease) => return Err(Refusal::NoLease),
+            Command::Revoke(lease) if !self.leases.remove(lease) => return Err(CommandError::NoLease),
             Command::Revoke(lease) => {
                 let attached = draft.state.values().filter(|pair| pair.lease == *lease);
                 draft.changed = attached.map(|pair| pair.key.clone()).collect();
@@ -87,7 +87,7 @@ impl Model {
         Ok(Answer { revision, done })
     }
 
-    fn validate(&self, operation: &Operation, max_operations: usize) -> Result<(), Refusal> {
+    fn validate(&self, operation: &Operation, max_operations: usize) -> Result<(), CommandError> {
         let key = match operation {
             Operation::Read(read) => read.keys.first(),
             Operation::Put(put) => &put.key,
@@ -96,24 +96,29 @@ impl Model {
                 let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
                 assert!(count <= max_operations, "random transactions stay below the limit");
                 if txn.compare.iter().any(|item| item.keys.first().is_empty()) {
-                    return Err(Refusal::NoKey);
+                    return Err(CommandError::NoKey);
                 }
                 let mut operations = txn.success.iter().chain(&txn.failure);
                 return operations.try_for_each(|item| self.validate(item, max_operations - count));
             }
         };
-        if key.is_empty() { Err(Refusal::NoKey) } else { Ok(()) }
+        if key.is_empty() { Err(CommandError::NoKey) } else { Ok(()) }
     }
 
-    fn check_preconditions(&self, operation: &Operation, draft: &Draft, writes: bool) -> Result<(), Refusal> {
+    fn check_preconditions(
+        &self,
+        operation: &Operation,
+        draft: &Draft,
+        writes: bool,
+    ) -> Result<(), CommandError> {
         match operation {
             Operation::Read(read) if !writes => self.check_revision(read.revision),
             Operation::Put(put) if writes => {
                 if (put.value.is_none() || put.lease.is_none()) && !draft.before.contains_key(&put.key) {
-                    return Err(Refusal::NothingToKeep);
+                    return Err(CommandError::NothingToKeep);
                 }
                 let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains(&lease));
-                if is_known { Ok(()) } else { Err(Refusal::NoLease) }
+                if is_known { Ok(()) } else { Err(CommandError::NoLease) }
             }
             Operation::Txn(txn) => branch(txn, &draft.before)
                 .1
@@ -123,10 +128,10 @@ impl Model {
         }
     }
 
-    fn check_revision(&self, revision: Option<Revision>) -> Result<(), Refusal> {
+    fn check_revision(&self, revision: Option<Revision>) -> Result<(), CommandError> {
         match revision {
-            Some(revision) if revision > self.last() => Err(Refusal::Future(self.last())),
-            Some(revision) if revision < self.compacted => Err(Refusal::Compacted(self.compacted)),
+            Some(revision) if revision > self.last() => Err(CommandError::Future(self.last())),
+            Some(revision) if revision < self.compacted => Err(CommandError::Compacted(self.compacted)),
             _ => Ok(()),
         }
     }
@@ -172,9 +177,9 @@ impl Model {
     }
 
     /// Returns the events for these keys, starting at revision `from`.
-    fn events(&self, keys: &Keys, from: Revision) -> Result<Vec<Event>, Refusal> {
+    fn events(&self, keys: &Keys, from: Revision) -> Result<Vec<Event>, CommandError> {
         if from < self.compacted {
-            return Err(Refusal::Compacted(self.compacted));
+            return Err(CommandError::Compacted(self.compacted));
         }
         let mut events = Vec::new();
         for revision in from.max(2)..=self.last() {
@@ -263,7 +268,7 @@ fn execute_read(read: &Read, state: &State) -> ReadResult {
 type KeySet<'a> = BTreeSet<&'a [u8]>;
 
 /// Returns which of the test's keys are written, and which are deleted.
-fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Refusal> {
+fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), CommandError> {
     let mut written = BTreeSet::new();
     let mut deleted = BTreeSet::new();
     for operation in operations {
@@ -280,7 +285,7 @@ fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Re
             }
         };
         if !written.is_disjoint(&new) || !written.is_disjoint(&removed) || !deleted.is_disjoint(&new) {
-            return Err(Refusal::ChangedTwice);
+            return Err(CommandError::ChangedTwice);
         }
         written.extend(new);
         deleted.extend(removed);
@@ -307,7 +312,7 @@ fn the_store_behaves_like_the_model() {
             assert_eq!(store.count(), model.states.last().map_or(0, |state| state.len() as u64));
             let read = read(rng, model.last());
             let expected = if read.keys.first().is_empty() {
-                Err(Refusal::NoKey)
+                Err(CommandError::NoKey)
             } else {
                 model.check_revision(read.revision).map(|()| {
                     let mut draft = Draft {
@@ -333,7 +338,12 @@ fn the_store_behaves_like_the_model() {
 }
 
 /// Reads the events in several steps, as a watcher does.
-fn all_events(store: &Store, keys: &Keys, mut from: Revision, limit: usize) -> Result<Vec<Event>, Refusal> {
+fn all_events(
+    store: &Store,
+    keys: &Keys,
+    mut from: Revision,
+    limit: usize,
+) -> Result<Vec<Event>, CommandError> {
     let mut collected = Vec::new();
     while from <= store.revision() {
         let (events, next) = store.events(keys, from, limit)?;

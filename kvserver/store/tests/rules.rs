@@ -43,7 +43,7 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
     let snapshot = store.snapshot().next(&store, 1000);
     assert!(!format!("{snapshot:?}").contains("\"1\""), "{snapshot:?}");
     store.execute(&Command::Compact(deleted + 1)).expect("the revision is available");
-    assert_eq!(store.events(&Keys::all(), deleted, 10), Err(Refusal::Compacted(deleted + 1)));
+    assert_eq!(store.events(&Keys::all(), deleted, 10), Err(CommandError::Compacted(deleted + 1)));
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn nested_transactions_share_the_operation_limit() {
         Operation::Txn(Txn { success, ..Txn::default() }).check()
     };
     assert_eq!(nested(MAX_OPERATIONS - 3, 3), Ok(()));
-    assert_eq!(nested(MAX_OPERATIONS - 3, 4), Err(Refusal::TooManyOperations));
-    assert_eq!(nested(MAX_OPERATIONS + 1, 0), Err(Refusal::TooManyOperations));
+    assert_eq!(nested(MAX_OPERATIONS - 3, 4), Err(CommandError::TooManyOperations));
+    assert_eq!(nested(MAX_OPERATIONS + 1, 0), Err(CommandError::TooManyOperations));
 }
 
 #[test]
@@ -74,15 +74,15 @@ fn a_key_is_changed_twice_only_where_etcd_allows_it() {
         (vec![new(), delete_all()], Ok("put 2, delete")),
         (vec![delete_all(), new(), delete_all()], Ok("delete, put 1, delete")),
         (vec![txn(vec![new()]), txn(vec![delete_one()])], Ok("put 2, delete")),
-        (vec![txn(vec![delete_one()]), txn(vec![new()])], Err(Refusal::ChangedTwice)),
-        (vec![new(), txn(vec![delete_one()])], Err(Refusal::ChangedTwice)),
-        (vec![new(), delete_all(), new()], Err(Refusal::ChangedTwice)),
-        (vec![delete_all(), write(None)], Err(Refusal::NothingToKeep)),
+        (vec![txn(vec![delete_one()]), txn(vec![new()])], Err(CommandError::ChangedTwice)),
+        (vec![new(), txn(vec![delete_one()])], Err(CommandError::ChangedTwice)),
+        (vec![new(), delete_all(), new()], Err(CommandError::ChangedTwice)),
+        (vec![delete_all(), write(None)], Err(CommandError::NothingToKeep)),
     ] {
         let mut store = Store::default();
         let operation = txn(operations);
         store.execute(&put("k", b"old")).expect("the put is valid");
-        assert_eq!(store.execute(&Command::Do(operation.clone())), Err(Refusal::ChangedTwice));
+        assert_eq!(store.execute(&Command::Do(operation.clone())), Err(CommandError::ChangedTwice));
         let result = store.execute(&Command::DoOverlapping(operation.clone()));
         let describe = |event| match event {
             Event::Put(pair, _) => format!("put {}", pair.version),

@@ -92,7 +92,7 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
         store = copy_via_snapshot(&mut store);
     }
     store.execute(&put("3")).expect("the put is valid");
-    let value_at = |revision| -> Result<Vec<u8>, Refusal> {
+    let value_at = |revision| -> Result<Vec<u8>, CommandError> {
         let read = Read { revision: Some(revision), ..Read::of(Keys::all()) };
         match store.read(&read)?.done {
             Done::Read(found) => Ok(found.pairs[0].value.to_vec()),
@@ -103,12 +103,12 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
         assert_eq!(value_at(revision), Ok(value.to_vec()), "{revision}");
     }
     for (revision, oldest) in [(3, 100), (99, 100), (102, 200), (199, 200)] {
-        assert_eq!(value_at(revision), Err(Refusal::Compacted(oldest)), "{revision}");
+        assert_eq!(value_at(revision), Err(CommandError::Compacted(oldest)), "{revision}");
     }
     // A watcher that has seen nothing beyond the backup can resume, and so can one that starts at the new first
     // revision.
     let events = |from| store.events(&Keys::all(), from, 10).map(|(events, _)| events.len());
-    let compacted = |oldest| Err(Refusal::Compacted(oldest));
+    let compacted = |oldest| Err(CommandError::Compacted(oldest));
     for (from, expected) in
         [(2, Ok(3)), (3, Ok(2)), (4, compacted(100)), (100, Ok(2)), (102, Ok(1)), (103, compacted(200))]
     {

@@ -3,7 +3,7 @@
 use crate::{Program, block_on, wait_for, wait_until};
 use kv_cluster::Options;
 use kv_cluster::protocol::NodeStatus;
-use kv_node::{Node, Settings};
+use kv_node::{ServerThread, Settings};
 use labrpc::process::{command, free_addresses};
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub struct Cluster {
     /// Three for each server: native, HTTP and etcd.
     addresses: Vec<SocketAddr>,
     configure: Box<dyn Fn(&mut Settings) + Send + Sync>,
-    nodes: BTreeMap<u8, Node>,
+    nodes: BTreeMap<u8, ServerThread>,
     programs: BTreeMap<u8, Program>,
     /// Declared last, so that it is deleted after the servers have stopped.
     folder: TempDir,
@@ -121,11 +121,12 @@ impl Cluster {
         let mut settings = self.settings(server);
         change(&mut settings);
         // A process that another test is starting holds copies of this one's sockets and locks until it calls `exec`.
-        let node =
-            wait_for("the server's port and directory are free", || match Node::start(settings.clone()) {
+        let node = wait_for("the server's port and directory are free", || {
+            match ServerThread::start(settings.clone()) {
                 Err(error) if error.to_string().contains("in use") => None,
                 result => Some(result.expect("the server starts")),
-            });
+            }
+        });
         if let Some(address) = &settings.etcd {
             let socket = wait_for("the etcd port is free", || TcpListener::bind(address).ok());
             node.etcd_sockets().send(socket).expect("the server is running");
@@ -134,7 +135,7 @@ impl Cluster {
     }
 
     /// Returns a server that runs on a thread.
-    pub fn node(&self, server: u8) -> &Node {
+    pub fn node(&self, server: u8) -> &ServerThread {
         self.nodes.get(&server).expect("the server runs on a thread")
     }
 

@@ -74,7 +74,7 @@ impl FakeNode {
             NodeRpcRequest::Find { read, .. } => NodeRpcResponse::Find(Ok(self.machine.store.read(&read))),
             NodeRpcRequest::Execute { command } => {
                 self.index += 1;
-                match self.machine.execute_entry(1, Entry::Asked(command)) {
+                match self.machine.execute_entry(1, Entry::Command(command)) {
                     EntryResult::Store(answer) => NodeRpcResponse::Execute(Ok(answer)),
                     EntryResult::Call(_) => unreachable!("a command returns a store answer"),
                 }

@@ -15,7 +15,7 @@ use kv_cluster::protocol::{
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::{Access, AuthError, Caller};
-use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Refusal, Requirement, Revision};
+use kv_store::{Answer, Bytes, Command, CommandError, Keys, LeaseId, Read, Requirement, Revision};
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use labrpc::LocalBoxFuture;
@@ -65,7 +65,7 @@ impl Session {
 
     /// Reports a denial in the same way, whether the server or the store has noticed it.
     pub(super) fn lift_auth_error<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
-        if let Ok(Err(Refusal::Auth(error))) = result { Err(self.error(error)) } else { result }
+        if let Ok(Err(CommandError::Auth(error))) = result { Err(self.error(error)) } else { result }
     }
 }
 
@@ -211,7 +211,7 @@ impl NodeRpc for Session {
         loop {
             let may_retry = self.has_unused_credentials(&caller);
             let events = Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
-            let is_denied = matches!(events, Ok(Err(Refusal::Auth(_))));
+            let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
             if !(is_denied && may_retry || self.has_left()) {
                 return self.lift_auth_error(events);
             }

@@ -5,7 +5,7 @@ use crate::membership::migration::migration_obstacle;
 use crate::peers::address_book::Stage;
 use crate::peers::admission::{Admission, CHECK_TIMEOUT};
 use crate::peers::control::{ClusterView, ControlRpc, ControlRpcRequest, ControlRpcResponse};
-use crate::peers::disk_history::{DiskHistory, DiskIdentity, Refusal};
+use crate::peers::disk_history::{DiskHistory, DiskIdentity, PeerRefusal};
 use crate::settings::Service;
 use kv_cluster::handshake::ServerIdentity;
 use kv_store::auth::Secret;
@@ -45,7 +45,7 @@ impl ControlRpc for NodeService {
         server: Server,
         identity: ServerIdentity,
         history: DiskHistory,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PeerRefusal> {
         self.admission.check(server, &identity, Some(&history), None, CHECK_TIMEOUT * 3 / 4).await
     }
 

@@ -10,7 +10,7 @@ use kv_cluster::auth::Credentials;
 use kv_cluster::protocol::{Consistency, NodeRpc, NodeStatus};
 use kv_http::metrics::MethodMetrics;
 use kv_store::auth::Caller;
-use kv_store::{Answer, Command, Operation, Read, Refusal, Requirement, Revision, Store};
+use kv_store::{Answer, Command, CommandError, Operation, Read, Requirement, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -131,7 +131,7 @@ impl ServerContext {
 
     pub(crate) async fn perform(&self, operation: Operation) -> Result<Answer, Status> {
         // Earlier versions do not know the second command, so it is used only where it is needed.
-        if operation.check() == Err(Refusal::ChangedTwice) {
+        if operation.check() == Err(CommandError::ChangedTwice) {
             operation.check_like_etcd()?;
             return self.execute(Command::DoOverlapping(operation)).await;
         }

@@ -10,7 +10,7 @@ use crate::etcd::status::Status;
 use bytes::Bytes;
 use kv_store::auth::{self, Access};
 use kv_store::{
-    Answer, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read, Refusal,
+    Answer, CommandError, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read,
     Relation, Revision, Txn,
 };
 
@@ -44,7 +44,7 @@ pub(crate) fn permission_message(auth::Permission { access, keys }: &auth::Permi
 }
 
 fn required_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
-    if key.is_empty() { Err(Refusal::NoKey.into()) } else { Ok(keys(key, end)) }
+    if key.is_empty() { Err(CommandError::NoKey.into()) } else { Ok(keys(key, end)) }
 }
 
 /// Converts a request to a store operation.
@@ -85,7 +85,7 @@ pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
 impl ToOperation for PutRequest {
     fn operation(&self) -> Result<Operation, Status> {
         if self.key.is_empty() {
-            return Err(Refusal::NoKey.into());
+            return Err(CommandError::NoKey.into());
         }
         if self.ignore_value && !self.value.is_empty() {
             return Err(Status::invalid("etcdserver: value is provided"));
@@ -117,7 +117,7 @@ impl ToOperation for TxnRequest {
 
 fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
-    let remaining = max_operations.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
+    let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
     let compare = txn.compare.iter().map(condition).collect::<Result<_, _>>()?;
     let branch = |requests: &[RequestOp]| {
         requests.iter().map(|request| operation(request, remaining)).collect::<Result<_, _>>()
@@ -131,7 +131,7 @@ fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status>
         RequestOp { request_put: Some(put), .. } => put.operation(),
         RequestOp { request_delete_range: Some(delete), .. } => delete.operation(),
         RequestOp { request_txn: Some(txn), .. } => transaction(txn, remaining).map(Operation::Txn),
-        _ => Err(Refusal::NothingToKeep.into()),
+        _ => Err(CommandError::NothingToKeep.into()),
     }
 }
 

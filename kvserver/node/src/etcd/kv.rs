@@ -8,7 +8,7 @@ use crate::etcd::messages::{
     RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 use crate::etcd::status::Status;
-use kv_store::{Answer, Command, Done, Read, ReadResult, Refusal, Requirement, Revision};
+use kv_store::{Answer, Command, CommandError, Done, Read, ReadResult, Requirement, Revision};
 
 /// The number of pairs read at a time.
 const READ_BATCH: u64 = 5_000;
@@ -64,11 +64,11 @@ impl ServerContext {
             // If both the key and the lease are missing, etcd reports the missing key inside a transaction, and the
             // missing lease otherwise.
             Err(error)
-                if error == Refusal::NothingToKeep.into()
+                if error == CommandError::NothingToKeep.into()
                     && put.lease != 0
                     && self.with_store(|store| store.lease_ttl(put.lease))?.is_none() =>
             {
-                return Err(Refusal::NoLease.into());
+                return Err(CommandError::NoLease.into());
             }
             answer => answer?,
         };
@@ -96,7 +96,7 @@ impl ServerContext {
     pub(crate) async fn compact(&self, compaction: &CompactionRequest) -> Result<CompactionResponse, Status> {
         if compaction.revision <= 0 {
             // The response does not contain the revision, so any value will do.
-            return Err(Refusal::Compacted(Revision::default()).into());
+            return Err(CommandError::Compacted(Revision::default()).into());
         }
         let answer = self.execute(Command::Compact(compaction.revision)).await?;
         Ok(CompactionResponse { header: self.header(answer.revision) })

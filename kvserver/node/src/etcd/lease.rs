@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use kv_cluster::protocol::{NodeError, NodeRpc};
 use kv_store::auth::Access;
-use kv_store::{Command, LeaseId, Refusal, Requirement};
+use kv_store::{Command, CommandError, LeaseId, Requirement};
 use labrpc::context;
 
 /// The minimum time to live, matching etcd's default.
@@ -33,7 +33,7 @@ impl ServerContext {
             let id = if lease == 0 { (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1) } else { lease };
             let result = self.session.clone().execute(context(), Command::grant(id, seconds)).await?;
             match result {
-                Err(Refusal::LeaseExists) if lease == 0 => {}
+                Err(CommandError::LeaseExists) if lease == 0 => {}
                 result => return Ok(result.map(|_| (id, seconds))?),
             }
         }

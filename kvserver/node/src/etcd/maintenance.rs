@@ -9,7 +9,7 @@ use crate::etcd::messages::{
 };
 use crate::etcd::status::{Code, Status};
 use kv_cluster::protocol::NodeRpc;
-use kv_store::{Refusal, Requirement, Store};
+use kv_store::{CommandError, Requirement, Store};
 use labrpc::context;
 use raftlab_types::Server;
 
@@ -78,8 +78,8 @@ impl ServerContext {
         let compacted = history.head.compacted;
         let revision = match request.revision {
             ..=0 => last,
-            revision if revision < compacted => return Err(Refusal::Compacted(compacted).into()),
-            revision if revision > last => return Err(Refusal::Future(last).into()),
+            revision if revision < compacted => return Err(CommandError::Compacted(compacted).into()),
+            revision if revision > last => return Err(CommandError::Future(last).into()),
             revision => revision,
         };
         let hash = labrpc::system::run_blocking(move || history.hash(revision)).await;

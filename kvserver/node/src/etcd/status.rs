@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use kv_cluster::protocol::NodeError;
-use kv_store::Refusal;
+use kv_store::CommandError;
 use kv_store::auth::AuthError;
 use std::borrow::Cow;
 
@@ -75,26 +75,26 @@ impl Status {
     }
 }
 
-impl From<Refusal> for Status {
-    fn from(error: Refusal) -> Status {
+impl From<CommandError> for Status {
+    fn from(error: CommandError) -> Status {
         let (code, text) = match error {
-            Refusal::NoKey => (Code::InvalidArgument, "etcdserver: key is not provided"),
-            Refusal::NothingToKeep => (Code::InvalidArgument, "etcdserver: key not found"),
-            Refusal::TooManyOperations => {
+            CommandError::NoKey => (Code::InvalidArgument, "etcdserver: key is not provided"),
+            CommandError::NothingToKeep => (Code::InvalidArgument, "etcdserver: key not found"),
+            CommandError::TooManyOperations => {
                 (Code::InvalidArgument, "etcdserver: too many operations in txn request")
             }
-            Refusal::ChangedTwice => {
+            CommandError::ChangedTwice => {
                 (Code::InvalidArgument, "etcdserver: duplicate key given in txn request")
             }
-            Refusal::Compacted(_) => {
+            CommandError::Compacted(_) => {
                 (Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted")
             }
-            Refusal::Future(_) => {
+            CommandError::Future(_) => {
                 (Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision")
             }
-            Refusal::NoLease => (Code::NotFound, "etcdserver: requested lease not found"),
-            Refusal::LeaseExists => (Code::FailedPrecondition, "etcdserver: lease already exists"),
-            Refusal::Auth(error) => return error.into(),
+            CommandError::NoLease => (Code::NotFound, "etcdserver: requested lease not found"),
+            CommandError::LeaseExists => (Code::FailedPrecondition, "etcdserver: lease already exists"),
+            CommandError::Auth(error) => return error.into(),
         };
         Status::new(code, text)
     }

@@ -25,7 +25,7 @@ use crate::replication::Watcher;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
 use kv_store::auth::{Access, Caller};
-use kv_store::{Keys, Refusal, Requirement, Revision, Store};
+use kv_store::{CommandError, Keys, Requirement, Revision, Store};
 use prost::Message;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -209,7 +209,9 @@ impl Stream<'_> {
             }
             // A denial needs the leader's confirmation. Only this watch fails.
             Err(error) => Err(denial(error)),
-            Ok(_) if create.start_revision < 0 => Err(Status::from(Refusal::Compacted(0)).text.into_owned()),
+            Ok(_) if create.start_revision < 0 => {
+                Err(Status::from(CommandError::Compacted(0)).text.into_owned())
+            }
             Ok(_) if !end.is_empty() && end != [0] && first >= end => {
                 Err("mvcc: watcher range is empty".to_owned())
             }
@@ -383,10 +385,10 @@ impl RunningGroup {
         self.queue_response(head, events).await
     }
 
-    async fn end(&self, error: &Refusal) {
-        let compact_revision = if let Refusal::Compacted(oldest) = error { *oldest } else { 0 };
+    async fn end(&self, error: &CommandError) {
+        let compact_revision = if let CommandError::Compacted(oldest) = error { *oldest } else { 0 };
         let cancel_reason = match error {
-            Refusal::Auth(error) => denial(*error),
+            CommandError::Auth(error) => denial(*error),
             error => Status::from(error.clone()).text.into_owned(),
         };
         let header = self.ctx.current_header();

@@ -11,7 +11,7 @@ use crate::network::clients::{Clients, ConnectionHandler};
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
 use crate::peers::counted::Counted;
-use crate::peers::disk_history::{Refusal, RefusalAction};
+use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::peers::revocable::Revocable;
 use crate::peers::rights::{Standing, outsider_message};
 use crate::settings::DIFFERENT_SERVICE_HINT;
@@ -173,12 +173,12 @@ impl Acceptor {
     }
 
     /// Checks the disk identity of a calling server.
-    async fn check_disk(&self, hello: &Hello, extension: &[u8]) -> Result<(), Refusal> {
+    async fn check_disk(&self, hello: &Hello, extension: &[u8]) -> Result<(), PeerRefusal> {
         let Node::Server(server) = hello.from else { return Ok(()) };
         if hello.purpose == Purpose::Control {
             return Ok(());
         }
-        let no_disk = || Refusal::from("a server's handshake must include its disk identity".to_owned());
+        let no_disk = || PeerRefusal::from("a server's handshake must include its disk identity".to_owned());
         let identity = hello.card.as_ref().ok_or_else(no_disk)?;
         self.admission.admit(server, identity, decode(extension).ok().as_ref(), None).await
     }
@@ -264,7 +264,7 @@ impl Acceptor {
             let reply = self.enroll(client, &extension).await;
             return handshake::reply(&mut *stream, reply).await.map(|()| None);
         }
-        if let Err(Refusal { reason, .. }) = self.require_proof(&client, &hello).await {
+        if let Err(PeerRefusal { reason, .. }) = self.require_proof(&client, &hello).await {
             return handshake::refuse(&mut *stream, &reason).await.map(|()| None);
         }
         let standing = match self.check_caller(&hello, certificate.as_ref(), &extension).await {
@@ -321,7 +321,7 @@ impl Acceptor {
         hello: &Hello,
         certificate: Option<&PeerCertificate>,
         extension: &[u8],
-    ) -> Result<Standing, Refusal> {
+    ) -> Result<Standing, PeerRefusal> {
         let deadline = Instant::now() + GOSSIP_TIMEOUT;
         while self.decision_may_change(hello) && Instant::now() < deadline {
             self.admission.address_book.recheck.notify_one();
@@ -344,16 +344,16 @@ impl Acceptor {
         let is_starting = matches!(self.admission.address_book.stage(), Stage::Checking | Stage::Returning);
         match reason {
             Some(reason) if is_raft(hello) && is_starting => {
-                Err(Refusal { reason, consequence: RefusalAction::AskAgain })
+                Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain })
             }
-            Some(reason) => Err(Refusal::from(reason)),
+            Some(reason) => Err(PeerRefusal::from(reason)),
             None => self.check_disk(hello, extension).await.map(|()| standing),
         }
     }
 
     /// Tells a caller why it is refused, and logs the reason unless it is temporary or repeated.
-    async fn refuse(&self, stream: &mut Box<dyn Stream>, from: Node, refusal: Refusal) -> io::Result<()> {
-        let Refusal { reason, consequence } = refusal;
+    async fn refuse(&self, stream: &mut Box<dyn Stream>, from: Node, refusal: PeerRefusal) -> io::Result<()> {
+        let PeerRefusal { reason, consequence } = refusal;
         let reply = Reply { answer: Err(reason.clone()), extension: encode(&consequence) };
         handshake::reply(&mut **stream, reply).await?;
         let is_repeated =
@@ -384,7 +384,7 @@ impl Acceptor {
     }
 
     /// Checks that a caller has a certificate or valid credentials, if the cluster uses TLS.
-    async fn require_proof(&self, client: &Client, hello: &Hello) -> Result<(), Refusal> {
+    async fn require_proof(&self, client: &Client, hello: &Hello) -> Result<(), PeerRefusal> {
         match (&client.channel, &client.credentials) {
             (Channel::NoCertificate, None) => {
                 Err("this server requires a client certificate, or a login".to_owned().into())

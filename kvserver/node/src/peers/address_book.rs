@@ -11,7 +11,7 @@
 //! Decision: the address of a server that has never moved comes from each server's own settings. Rejected: having every
 //! server announce its address at every start, because with NAT, different peers reach a server at different addresses.
 
-use crate::peers::disk_history::{Refusal, RefusalAction};
+use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
 use crate::storage::cluster_files::{JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster};
 use crate::storage::directory::DataDir;
@@ -245,7 +245,7 @@ impl AddressBook {
     }
 
     /// Handles a refusal from another server.
-    pub(crate) fn handle_refusal(&self, refusal: &Refusal) {
+    pub(crate) fn handle_refusal(&self, refusal: &PeerRefusal) {
         match refusal.consequence {
             RefusalAction::None | RefusalAction::AskAgain => {}
             RefusalAction::Duplicate => self.exclude(&refusal.reason, false),

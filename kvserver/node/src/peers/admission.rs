@@ -12,7 +12,7 @@
 
 use crate::peers::address_book::{AddressBook, Stage};
 use crate::peers::disk_history::{
-    DiskHistory, DiskIdentity, KnownServer, ProbeResult, Refusal, RefusalAction,
+    DiskHistory, DiskIdentity, KnownServer, PeerRefusal, ProbeResult, RefusalAction,
 };
 use crate::peers::disks::Disks;
 use crate::peers::revocable::Revocable;
@@ -51,7 +51,7 @@ struct Probe {
     identity: DiskIdentity,
     started_at: Instant,
     /// The result and when it was obtained.
-    result: Option<(Instant, Result<(), Refusal>)>,
+    result: Option<(Instant, Result<(), PeerRefusal>)>,
 }
 
 /// A server that has not been added yet.
@@ -99,7 +99,7 @@ impl Admission {
         history: Option<&DiskHistory>,
         address: Option<&str>,
         timeout: Duration,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PeerRefusal> {
         self.record_acks(server);
         let Some(record) = self.disks.compare(server, identity, history)? else { return Ok(()) };
         self.check_for_original(server, &record, identity.into(), address, timeout).await?;
@@ -115,7 +115,7 @@ impl Admission {
         identity: &ServerIdentity,
         history: Option<&DiskHistory>,
         address: Option<&str>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PeerRefusal> {
         self.check(server, identity, history, address, PROBE_TIMEOUT).await?;
         if history.is_some_and(|history| !history.is_participating) {
             return Ok(());
@@ -152,7 +152,7 @@ impl Admission {
         let (stream, reply, certificate) =
             handshake::call_with_certificate(socket, hello, &self.encoded_history(), self.tls.as_ref())
                 .await?;
-        let denied = |Refusal { reason, consequence }| {
+        let denied = |PeerRefusal { reason, consequence }| {
             // Temporary refusals are not reported to operators.
             let is_temporary = consequence == RefusalAction::AskAgain;
             io::Error::new(
@@ -161,7 +161,7 @@ impl Admission {
             )
         };
         let welcome = reply.answer.map_err(|reason| {
-            let refusal = Refusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
+            let refusal = PeerRefusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
             self.address_book.handle_refusal(&refusal);
             denied(refusal)
         })?;
@@ -187,7 +187,7 @@ impl Admission {
         identity: DiskIdentity,
         address: Option<&str>,
         timeout: Duration,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PeerRefusal> {
         let known = record.address.iter().cloned().chain(self.address_book.addresses_of(server));
         let addresses: BTreeSet<String> = known.filter(|known| Some(&**known) != address).collect();
         if addresses.is_empty() {
@@ -226,7 +226,7 @@ impl Admission {
             }
             if Instant::now() >= deadline {
                 let reason = format!("{server} has restarted, and its former address has not responded yet");
-                return Err(Refusal { reason, consequence: RefusalAction::AskAgain });
+                return Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -238,7 +238,7 @@ impl Admission {
         identity: DiskIdentity,
         addresses: BTreeSet<String>,
         started_at: Instant,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PeerRefusal> {
         let probes =
             addresses.into_iter().map(async |address| (self.probe_address(server, &address).await, address));
         for (result, address) in join_all(probes).await {
@@ -257,7 +257,7 @@ impl Admission {
                      responding. It may be a paused server with the same data; stop it"
                 ),
             };
-            return Err(Refusal { reason, consequence });
+            return Err(PeerRefusal { reason, consequence });
         }
         Ok(())
     }

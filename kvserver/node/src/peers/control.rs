@@ -5,7 +5,7 @@
 //! because an older server closes the connection on an unknown call, and all other in-flight requests on it would be
 //! lost.
 
-use crate::peers::disk_history::{DiskHistory, DiskIdentity, Refusal};
+use crate::peers::disk_history::{DiskHistory, DiskIdentity, PeerRefusal};
 use crate::settings::Service;
 use kv_cluster::handshake::ServerIdentity;
 use kv_cluster::protocol::NodeStatus;
@@ -112,7 +112,11 @@ pub(crate) trait ControlRpc {
     /// Returns the reason, if any, why this server cannot migrate from the lab service to the store.
     async fn cannot_migrate() -> Option<String>;
     /// Asks whether a restarted server with existing data may rejoin the cluster. Nothing is stored.
-    async fn may_return(server: Server, identity: ServerIdentity, past: DiskHistory) -> Result<(), Refusal>;
+    async fn may_return(
+        server: Server,
+        identity: ServerIdentity,
+        past: DiskHistory,
+    ) -> Result<(), PeerRefusal>;
     /// Reports that a server's log is committed, and durable on that server, up to this entry.
     async fn confirmed(server: Server, identity: DiskIdentity, index: Index);
     /// Returns the reason, if any, why this server cannot take part in replacing the CA.

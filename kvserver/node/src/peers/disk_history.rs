@@ -92,14 +92,14 @@ pub(crate) enum RefusalAction {
 
 /// Why a server was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Refusal {
+pub(crate) struct PeerRefusal {
     pub(crate) reason: String,
     pub(crate) consequence: RefusalAction,
 }
 
-impl From<String> for Refusal {
-    fn from(reason: String) -> Refusal {
-        Refusal { reason, consequence: RefusalAction::None }
+impl From<String> for PeerRefusal {
+    fn from(reason: String) -> PeerRefusal {
+        PeerRefusal { reason, consequence: RefusalAction::None }
     }
 }
 

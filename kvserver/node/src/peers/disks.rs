@@ -5,7 +5,7 @@
 //! log was committed and durable. Earlier versions read and write only the first four fields.
 
 use crate::peers::disk_history::{
-    Conflict, DiskHistory, DiskIdentity, KnownServer, Refusal, RefusalAction, StartStatus,
+    Conflict, DiskHistory, DiskIdentity, KnownServer, PeerRefusal, RefusalAction, StartStatus,
 };
 use crate::storage::cluster_files::format_servers;
 use crate::storage::directory::{DataDir, replace};
@@ -82,7 +82,7 @@ impl Disks {
         server: Server,
         identity: &ServerIdentity,
         history: Option<&DiskHistory>,
-    ) -> Result<Option<KnownServer>, Refusal> {
+    ) -> Result<Option<KnownServer>, PeerRefusal> {
         if identity.members != self.identity.members {
             let reason = format!(
                 "{server} has a different list of initial members ({}) than this server ({}). Give all initial \
@@ -90,7 +90,7 @@ impl Disks {
                 format_servers(&identity.members),
                 format_servers(&self.identity.members)
             );
-            return Err(Refusal::from(reason));
+            return Err(PeerRefusal::from(reason));
         }
         if history.is_some() {
             self.reports_history.borrow_mut().insert(server);
@@ -102,7 +102,7 @@ impl Disks {
             Ok(StartStatus::Same) => Ok(None),
             Ok(StartStatus::Restarted) => Ok(Some(record)),
             Err(conflict) => {
-                Err(Refusal { reason: explain(server, conflict), consequence: RefusalAction::Outdated })
+                Err(PeerRefusal { reason: explain(server, conflict), consequence: RefusalAction::Outdated })
             }
         }
     }
@@ -116,7 +116,7 @@ impl Disks {
         server: Server,
         identity: DiskIdentity,
         address: Option<&str>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PeerRefusal> {
         let previous = self.known.borrow().get(&server).cloned();
         let confirmed = previous.as_ref().map_or(0, |record| record.confirmed);
         let known_address = previous.as_ref().and_then(|record| record.address.clone());

@@ -9,7 +9,7 @@
 use crate::peers::address_book::Stage;
 use crate::peers::admission::{Admission, CHECK_TIMEOUT};
 use crate::peers::connections::Peers;
-use crate::peers::disk_history::{Refusal, RefusalAction};
+use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use futures::future::{join_all, select_ok};
 use labrpc::{context, system};
 use raft::core::Server;
@@ -50,7 +50,7 @@ impl Peers {
     }
 
     /// Asks all peers whether this server may rejoin. Returns those that responded, each with its refusal, if any.
-    async fn ask_peers(&self) -> Vec<(Server, Option<Refusal>)> {
+    async fn ask_peers(&self) -> Vec<(Server, Option<PeerRefusal>)> {
         let Admission { address_book, disks, .. } = &*self.admission;
         let requests = self.members().map(async |(server, peer)| {
             let addresses = address_book.addresses_of(server);

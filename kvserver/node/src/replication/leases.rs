@@ -202,7 +202,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let flushed = select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
         if let Either::Left((Ok(()), _)) = flushed {
             let expire =
-                async |lease| self.replica.execute(&encode(&Entry::Ended { lease, term }), deadline).await;
+                async |lease| self.replica.execute(&encode(&Entry::Expiry { lease, term }), deadline).await;
             join_all(still_expiring().into_iter().map(expire)).await;
         }
         self.reserved.borrow_mut().clear();

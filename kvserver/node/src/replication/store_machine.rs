@@ -1,7 +1,7 @@
 //! The versioned store as a replicated state machine.
 
 use kv_store::auth::Caller;
-use kv_store::{Answer, Command, LeaseId, Refusal, Requirement, Revision, Store, Waiters};
+use kv_store::{Answer, Command, CommandError, LeaseId, Requirement, Revision, Store, Waiters};
 use labrpc::decode;
 use raft::core::Term;
 use raftlab_types::{KvCall, KvOutcome, Op};
@@ -15,10 +15,10 @@ use tokio::sync::oneshot;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
     /// A client's command.
-    Asked(Command),
+    Command(Command),
     /// A lease has expired. Valid only if the leader of the entry's term proposed it, because a new leader resets the
     /// time to live of all leases.
-    Ended {
+    Expiry {
         /// The expired lease.
         lease: LeaseId,
         /// The term in which its TTL was measured.
@@ -41,7 +41,9 @@ impl Entry {
     /// Returns the lease that the entry grants.
     pub(crate) fn granted_lease(&self) -> Option<LeaseId> {
         match self.request() {
-            Entry::Asked(Command::Grant { lease, .. } | Command::GrantNegative { lease, .. }) => Some(*lease),
+            Entry::Command(Command::Grant { lease, .. } | Command::GrantNegative { lease, .. }) => {
+                Some(*lease)
+            }
             _ => None,
         }
     }
@@ -49,14 +51,14 @@ impl Entry {
     /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a lease.
     pub fn frees_space(&self) -> bool {
         match self {
-            Entry::Asked(Command::Do(operation) | Command::DoOverlapping(operation)) => {
+            Entry::Command(Command::Do(operation) | Command::DoOverlapping(operation)) => {
                 operation.only_deletes()
             }
             // It must be possible to lock a user out at any time.
-            Entry::Asked(Command::Compact(_) | Command::Revoke(_) | Command::Auth(_)) => true,
-            Entry::Ended { .. } => true,
+            Entry::Command(Command::Compact(_) | Command::Revoke(_) | Command::Auth(_)) => true,
+            Entry::Expiry { .. } => true,
             Entry::As(_, request) => request.frees_space(),
-            Entry::Asked(
+            Entry::Command(
                 Command::Grant { .. } | Command::GrantNegative { .. } | Command::SetMetadata { .. },
             ) => false,
             Entry::Call(call) | Entry::Numbered(_, call) => matches!(call, KvCall::Delete { .. }),
@@ -77,7 +79,7 @@ impl Entry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryResult {
     /// The store's response.
-    Store(Result<Answer, Refusal>),
+    Store(Result<Answer, CommandError>),
     /// The outcome of an operation of the unversioned protocol.
     Call(KvOutcome),
 }
@@ -117,22 +119,22 @@ impl StoreMachine {
     fn execute_as(&mut self, caller: &Caller, term: Term, entry: Entry) -> EntryResult {
         match entry {
             Entry::As(caller, request) => self.execute_as(&caller, term, *request),
-            Entry::Asked(command) => {
+            Entry::Command(command) => {
                 let authorization = self.store.authorize(caller, Requirement::Command(&command));
                 EntryResult::Store(
-                    authorization.map_err(Refusal::from).and_then(|()| self.execute_command(&command)),
+                    authorization.map_err(CommandError::from).and_then(|()| self.execute_command(&command)),
                 )
             }
-            Entry::Ended { lease, term: timer_term } if timer_term == term => {
+            Entry::Expiry { lease, term: timer_term } if timer_term == term => {
                 EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
             }
-            Entry::Ended { .. } => EntryResult::Store(Err(Refusal::NoLease)),
+            Entry::Expiry { .. } => EntryResult::Store(Err(CommandError::NoLease)),
             Entry::Call(call) => EntryResult::Call(self.execute_call(caller, &call)),
             Entry::Numbered(op, call) => EntryResult::Call(self.execute_numbered(caller, op, &call)),
         }
     }
 
-    pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, Refusal> {
+    pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let before = self.store.revision();
         let answer = self.store.execute(command)?;
         if let Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } | Command::Revoke(lease) =

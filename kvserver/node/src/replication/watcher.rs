@@ -5,7 +5,7 @@
 
 use crate::replication::{Machine, Replica, StoreMachine};
 use kv_store::auth::{Access, Caller};
-use kv_store::{Event, Keys, Refusal, Requirement, Revision};
+use kv_store::{CommandError, Event, Keys, Requirement, Revision};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// The approximate number of changes to scan before yielding to other tasks.
@@ -55,7 +55,7 @@ impl Watcher {
     ///
     /// # Errors
     /// Returns an error if some of the events have been compacted, or as soon as the caller may not read the keys.
-    pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, Refusal>
+    pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, CommandError>
     where
         M: Machine + AsMut<StoreMachine>,
     {
@@ -76,7 +76,7 @@ impl Watcher {
                     watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
                     self.notification = Some(changed);
                 }
-                Ok::<_, Refusal>(events)
+                Ok::<_, CommandError>(events)
             })?;
             if !events.is_empty() {
                 return Ok(events);

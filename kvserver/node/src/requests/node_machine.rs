@@ -113,7 +113,7 @@ impl NodeMachine {
         let started_at = Instant::now();
         let kind = match entry.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
-            Entry::Asked(_) | Entry::Ended { .. } | Entry::As(..) => Kind::Store,
+            Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
         };
         let traced = match entry.request() {
             Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),

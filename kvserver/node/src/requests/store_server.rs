@@ -288,7 +288,7 @@ impl StoreServer {
                 store.execute_read_only(operation)
             }));
         }
-        let entry = self.encode(caller, Entry::Asked(command));
+        let entry = self.encode(caller, Entry::Command(command));
         if entry.len() > MAX_REQUEST_BYTES {
             return Err(protocol::NodeError::TooLarge(format!(
                 "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",

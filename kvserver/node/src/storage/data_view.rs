@@ -3,7 +3,7 @@
 
 use crate::replication::StoreMachine;
 use kv_cluster::protocol::{Page, Pairs, ReadInfo};
-use kv_store::{Keys, Pair, Refusal, Revision, Store};
+use kv_store::{CommandError, Keys, Pair, Revision, Store};
 use kvserver::Machine;
 use std::ops::Bound;
 
@@ -99,7 +99,7 @@ pub(crate) fn pairs_at(
     after: Option<&[u8]>,
     revision: Revision,
     read_info: ReadInfo,
-) -> Result<Pairs, Refusal> {
+) -> Result<Pairs, CommandError> {
     let mut rest = store.scan_at(&keys_after(prefix, after), revision)?.peekable();
     let mut bytes = 0;
     let mut pairs = Vec::new();

@@ -1,7 +1,7 @@
 //! The commands that work on a real data directory.
 
 use kv_cluster::protocol::Consistency;
-use kv_node::{Node, Settings, adopt, last_entry, recover, restore};
+use kv_node::{ServerThread, Settings, adopt, last_entry, recover, restore};
 use kv_testing::{Cluster, block_on};
 use kvclient::Patience;
 use labrpc::context;
@@ -43,7 +43,8 @@ fn a_directory_is_recovered_adopted_and_restored() {
     cluster.stop(1);
 
     let copied = copy(&cluster, "copy");
-    let error = Node::start(copied.clone()).err().expect("the server refuses the directory").to_string();
+    let error =
+        ServerThread::start(copied.clone()).err().expect("the server refuses the directory").to_string();
     assert!(error.contains("is a copy") && error.contains("kvserver adopt"), "{error}");
     adopt(&copied).expect("the copy is complete");
     assert!(adopt(&settings).is_err_and(|error| error.to_string().contains("is not a copy")));

@@ -154,7 +154,7 @@ impl Cluster {
         command: Command,
         end: Duration,
     ) -> Result<EntryResult, RequestError> {
-        let command = encode(&Entry::Asked(command));
+        let command = encode(&Entry::Command(command));
         self.sim.on(server.into(), self.running(server).replica.execute(&command, end)).await
     }
 

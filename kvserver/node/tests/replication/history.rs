@@ -43,7 +43,7 @@ async fn run_client(cluster: Cluster, id: u64, history: History) {
             let version =
                 Compare { keys: Keys::One(key), is: Relation::Less, to: Operand::Version(rng.i64(1..40)) };
             let txn = Txn { compare: vec![version], success: vec![Operation::Put(put)], failure: Vec::new() };
-            let command = encode(&Entry::Asked(Command::Do(Operation::Txn(txn))));
+            let command = encode(&Entry::Command(Command::Do(Operation::Txn(txn))));
             let result = cluster.sim.on(server.into(), running.replica.execute(&command, end)).await;
             (Some(command), result)
         } else {

@@ -35,10 +35,10 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
                 _ => {}
             }
         } else {
-            let grant = encode(&Entry::Asked(Command::Grant { lease: id, seconds: TTL_SECONDS }));
+            let grant = encode(&Entry::Command(Command::Grant { lease: id, seconds: TTL_SECONDS }));
             let put =
                 Put { key: key.clone(), value: Some(Bytes::default()), lease: Some(id), previous: false };
-            let put = encode(&Entry::Asked(Command::Do(Operation::Put(put))));
+            let put = encode(&Entry::Command(Command::Do(Operation::Put(put))));
             let granted = cluster.sim.on(server.into(), running.replica.execute(&grant, end)).await;
             is_granted = matches!(granted, Ok(EntryResult::Store(Ok(_))));
             if is_granted {
@@ -99,7 +99,7 @@ fn run_clients(seed: u64, client: impl AsyncFn(&Cluster, i64) + 'static) -> (usi
         cluster.sim.sleep(ms(2_000)).await;
         join_all((1..=CLIENTS).map(|lease| client(&cluster, lease as i64))).await;
         cluster.sim.sleep(ms(3_000)).await;
-        let is_expiry = |(command, _): &&(Vec<u8>, _)| matches!(Entry::decode(command), Entry::Ended { .. });
+        let is_expiry = |(command, _): &&(Vec<u8>, _)| matches!(Entry::decode(command), Entry::Expiry { .. });
         let leases = cluster.running(cluster.servers[0]).with_store(|store| store.leases().count());
         (cluster.executed.borrow().values().filter(is_expiry).count(), leases)
     })

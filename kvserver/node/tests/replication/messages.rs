@@ -26,7 +26,7 @@ fn replica(cluster: &Cluster, server: Server) -> Replica<RecordingStore> {
 
 /// Writes a key. A leader has one second to accept the request, and the client waits for four.
 async fn put(cluster: &Cluster, server: Server) -> Result<(), RequestError> {
-    let command = encode(&Entry::Asked(Command::Do(crate::cluster::put(b"key", "value"))));
+    let command = encode(&Entry::Command(Command::Do(crate::cluster::put(b"key", "value"))));
     let now = cluster.sim.now();
     let replica = replica(cluster, server);
     let request = replica.execute_until(&command, now + ms(1_000), now + ms(4_000));

@@ -6,7 +6,7 @@ use kv_store::{Command, Keys};
 use raftlab_types::{KvCall, KvOutcome, Op};
 
 fn change(log: &mut Log<StoreMachine>, change: AuthChange) {
-    let entry = Entry::As(Caller::Server, Box::new(Entry::Asked(Command::Auth(change))));
+    let entry = Entry::As(Caller::Server, Box::new(Entry::Command(Command::Auth(change))));
     assert!(matches!(log.machine.execute_entry(1, entry), EntryResult::Store(Ok(_))));
 }
 

@@ -7,7 +7,7 @@
 use crate::kvserver;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kv_store::{Keys, Read, Refusal};
+use kv_store::{CommandError, Keys, Read};
 use kv_testing::{Cluster, wait_for};
 use labrpc::process::http;
 use std::io::Write;
@@ -69,7 +69,7 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
         let backup = kv_node::etcd::EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
         let store = kv_node::replication::load(&*backup).expect("the backup is valid").machine.store;
         let read = |revision| store.read(&Read { revision: Some(revision), ..Read::of(Keys::all()) });
-        assert_eq!(matches!(read(9), Err(Refusal::Compacted(_))), bumps);
+        assert_eq!(matches!(read(9), Err(CommandError::Compacted(_))), bumps);
         assert!(read(store.revision() - 1).is_ok());
     }
 }

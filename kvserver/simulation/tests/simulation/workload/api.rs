@@ -8,7 +8,7 @@ use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::tls::ANY_SERVER;
 use kv_node::etcd::messages as etcd;
 use kv_store::{
-    Answer, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Read, Refusal, Relation,
+    Answer, Command, CommandError, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Read, Relation,
     Revision, Txn,
 };
 use kv_testing::etcd::Client;
@@ -93,7 +93,7 @@ async fn execute(client: &StoreClient, command: Command) -> Result<Answer, Error
     let request = async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
     match client.cluster.send_once(Instant::now() + TIMEOUT, request).await {
         Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(Refusal::NoLease)) => Err(Error::NoLease),
+        Ok(Err(CommandError::NoLease)) => Err(Error::NoLease),
         Err(NodeError::Unknown) => Err(Error::Unknown),
         Ok(Err(_)) | Err(_) => Err(Error::NotApplied),
     }

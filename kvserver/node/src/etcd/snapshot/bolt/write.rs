@@ -37,7 +37,7 @@ impl Value {
 /// The entries of a bucket, in key order.
 pub(crate) type Bucket = Vec<(Vec<u8>, Value)>;
 
-enum Node {
+enum TreeNode {
     /// The position of a bucket, and a range of its entries.
     Leaf(usize, Range<usize>),
     /// The first key and the page of each child.
@@ -49,7 +49,7 @@ pub(crate) struct Writer {
     /// The last one is the root bucket.
     buckets: Vec<Bucket>,
     /// Each node with its pages.
-    nodes: Vec<(Range<u64>, Node)>,
+    nodes: Vec<(Range<u64>, TreeNode)>,
     root: u64,
 }
 
@@ -75,7 +75,7 @@ impl Writer {
         self.page_count() * PAGE_SIZE as u64
     }
 
-    fn add_node(&mut self, node: Node, bytes: usize) -> u64 {
+    fn add_node(&mut self, node: TreeNode, bytes: usize) -> u64 {
         let id = self.page_count();
         self.nodes.push((id..id + (PAGE_HEADER_BYTES + bytes).div_ceil(PAGE_SIZE) as u64, node));
         id
@@ -96,7 +96,7 @@ impl Writer {
                 (end, bytes) = (end + 1, bytes + entry_bytes);
             }
             let first_key = bucket.get(start).map(|(key, _)| key.clone()).unwrap_or_default();
-            level.push((first_key, self.add_node(Node::Leaf(self.buckets.len(), start..end), bytes)));
+            level.push((first_key, self.add_node(TreeNode::Leaf(self.buckets.len(), start..end), bytes)));
             start = end;
         }
         self.buckets.push(bucket);
@@ -107,7 +107,7 @@ impl Writer {
             let branch = |index: usize| {
                 let children = level[index * count / branches..(index + 1) * count / branches].to_vec();
                 let bytes = children.iter().map(|(key, _)| ELEMENT_BYTES + key.len()).sum();
-                (children[0].0.clone(), self.add_node(Node::Branch(children), bytes))
+                (children[0].0.clone(), self.add_node(TreeNode::Branch(children), bytes))
             };
             level = (0..branches).map(branch).collect();
         }
@@ -131,13 +131,13 @@ impl Writer {
         padded(&pages, [page_header(&pages, META_PAGE, 0), meta, sum].concat())
     }
 
-    fn encode(&self, pages: &Range<u64>, node: &Node) -> Vec<u8> {
+    fn encode(&self, pages: &Range<u64>, node: &TreeNode) -> Vec<u8> {
         let mut data = Vec::new();
         let offset =
             |count: usize, index: usize, data: &[u8]| ((count - index) * ELEMENT_BYTES + data.len()) as u32;
         let mut page;
         match node {
-            Node::Leaf(bucket, range) => {
+            TreeNode::Leaf(bucket, range) => {
                 let flags = if bucket + 1 == self.buckets.len() { BUCKET_FLAG } else { 0 };
                 page = page_header(pages, LEAF_PAGE, range.len());
                 for (index, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate() {
@@ -148,7 +148,7 @@ impl Writer {
                     value.append_to(&mut data);
                 }
             }
-            Node::Branch(children) => {
+            TreeNode::Branch(children) => {
                 page = page_header(pages, BRANCH_PAGE, children.len());
                 for (index, (key, child)) in children.iter().enumerate() {
                     page.extend(
