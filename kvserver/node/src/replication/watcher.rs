@@ -5,7 +5,7 @@
 
 use crate::replication::{Machine, Replica, StoreMachine};
 use kv_store::auth::{Access, Caller};
-use kv_store::{Event, Keys, Refusal, Requirement, Revision};
+use kv_store::{CommandError, Event, Keys, Requirement, Revision};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// The approximate number of changes to scan before yielding to other tasks.
@@ -45,7 +45,7 @@ impl Watcher {
                 // This server may be behind the one that delivered the previous events.
                 self.next = self.next.max(last + 1);
             }
-            Some(Ok(at)) => (self.next, self.notification) = (at.max(self.next), None),
+            Some(Ok(revision)) => (self.next, self.notification) = (revision.max(self.next), None),
             Some(Err(TryRecvError::Closed)) | None => self.notification = None,
         }
         self.next
@@ -55,15 +55,15 @@ impl Watcher {
     ///
     /// # Errors
     /// Returns an error if some of the events have been compacted, or as soon as the caller may not read the keys.
-    pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, Refusal>
+    pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, CommandError>
     where
         M: Machine + AsMut<StoreMachine>,
     {
         loop {
-            if let Some(waits) = &mut self.notification {
+            if let Some(notification) = &mut self.notification {
                 // None of these keys changed before the revision in the notification. The channel closes without a
                 // notification when the whole store is replaced.
-                self.next = waits.await.map_or(self.next, |at| at.max(self.next));
+                self.next = notification.await.map_or(self.next, |revision| revision.max(self.next));
                 self.notification = None;
             }
             let events = replica.with_log(|log| {
@@ -76,7 +76,7 @@ impl Watcher {
                     watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
                     self.notification = Some(changed);
                 }
-                Ok::<_, Refusal>(events)
+                Ok::<_, CommandError>(events)
             })?;
             if !events.is_empty() {
                 return Ok(events);

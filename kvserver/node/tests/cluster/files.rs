@@ -1,7 +1,7 @@
 //! The commands that work on a real data directory.
 
 use kv_cluster::protocol::Consistency;
-use kv_node::{Node, Settings, adopt, last_entry, recover, restore};
+use kv_node::{ServerThread, Settings, adopt, last_entry, recover, restore};
 use kv_testing::{Cluster, block_on};
 use kvclient::Patience;
 use labrpc::context;
@@ -26,7 +26,8 @@ fn a_directory_is_recovered_adopted_and_restored() {
     assert!(!settings.data.exists());
 
     cluster.start_node(1);
-    let (mut backup, mut next) = (Vec::new(), None);
+    let mut backup = Vec::new();
+    let mut next = None;
     block_on(async {
         let mut client = cluster.client().client(Patience::default()).await.expect("the server answers");
         for key in ["a", "b", "c"] {
@@ -42,7 +43,8 @@ fn a_directory_is_recovered_adopted_and_restored() {
     cluster.stop(1);
 
     let copied = copy(&cluster, "copy");
-    let error = Node::start(copied.clone()).err().expect("the server refuses the directory").to_string();
+    let error =
+        ServerThread::start(copied.clone()).err().expect("the server refuses the directory").to_string();
     assert!(error.contains("is a copy") && error.contains("kvserver adopt"), "{error}");
     adopt(&copied).expect("the copy is complete");
     assert!(adopt(&settings).is_err_and(|error| error.to_string().contains("is not a copy")));
@@ -54,11 +56,11 @@ fn a_directory_is_recovered_adopted_and_restored() {
     fs::remove_dir_all(&settings.data).expect("the directory can be deleted");
     assert_eq!(restore(&settings, &*backup).expect("the data directory is empty"), 3);
     // Operators may have stored other files in the directory.
-    let own = settings.data.join("restored-backup-of-monday");
-    fs::create_dir(&own).expect("the directory can be created");
+    let unrelated = settings.data.join("restored-backup-of-monday");
+    fs::create_dir(&unrelated).expect("the directory can be created");
     cluster.start_node(1);
     cluster.wait_until_ready();
     let read = block_on(cluster.node(1).client().read(context(), "c".to_owned(), Consistency::Strong));
     assert_eq!(read.expect("the server is running").expect("it leads").value, "x");
-    assert!(own.exists());
+    assert!(unrelated.exists());
 }
