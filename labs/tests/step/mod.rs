@@ -7,8 +7,7 @@ use browser::Browser;
 use labs::targets::{Binary, Workspace};
 use serde_json::json;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
@@ -264,14 +263,11 @@ pub(crate) fn requests_with_a_wrong_path_or_host_are_rejected() {
     let (address, path) =
         step.url.trim_start_matches("http://").split_once('/').expect("the URL has an address and a path");
     let ask = |path: &str, host: &str| {
-        let mut stream = TcpStream::connect(address).expect("the server accepts connections");
-        write!(stream, "GET /{path} HTTP/1.1\r\nHost: {host}\r\n\r\n").expect("the server reads");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("the server replies");
-        answer.lines().next().unwrap_or_default().to_owned()
+        let request = testkit::http::Request::new("GET", &format!("/{path}")).headers([("Host", host)]);
+        request.send(address).expect("the server replies").status
     };
-    assert_eq!(ask(path, address), "HTTP/1.1 200 OK");
-    assert_eq!(ask("", address), "HTTP/1.1 404 Not Found");
+    assert_eq!(ask(path, address), 200);
+    assert_eq!(ask("", address), 404);
     // A foreign host name that resolves to this machine.
-    assert_eq!(ask(path, "example.org"), "HTTP/1.1 404 Not Found");
+    assert_eq!(ask(path, "example.org"), 404);
 }
