@@ -89,8 +89,8 @@ where
         match &self.link {
             Link::Wire(wire, _) => {
                 let response = wire.call(Packet { from, stamp, body: encode(request) }).await?;
-                let body = decode(&response.body).map_err(|why| {
-                    RpcError::Server(ServerError::new(std::io::ErrorKind::InvalidData, why))
+                let body = decode(&response.body).map_err(|error| {
+                    RpcError::Server(ServerError::new(std::io::ErrorKind::InvalidData, error))
                 })?;
                 Ok((response.stamp, body))
             }

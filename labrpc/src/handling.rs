@@ -21,12 +21,12 @@ impl Drop for PanicContextGuard<'_> {
     }
 }
 
-/// Runs `act`. If it panics, [`with_handled`] appends the description that `words` returns.
-pub fn handling<T>(words: impl Fn() -> String, act: impl FnOnce() -> T) -> T {
-    let told = PanicContextGuard(&words);
-    let done = act();
-    std::mem::forget(told);
-    done
+/// Runs `action`. If it panics, [`with_handled`] appends the description that `describe` returns.
+pub fn handling<T>(describe: impl Fn() -> String, action: impl FnOnce() -> T) -> T {
+    let guard = PanicContextGuard(&describe);
+    let result = action();
+    std::mem::forget(guard);
+    result
 }
 
 /// Returns the message of the panic that was just caught, together with what was being handled.

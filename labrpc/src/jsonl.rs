@@ -65,9 +65,10 @@ impl<W: Write + Send + 'static> JsonLines<W> {
     /// Runs `f` and writes the records that it [`emit`]s on this thread. All other events go to the previous
     /// subscriber, such as the program's log.
     pub fn listen<T>(&self, f: impl FnOnce() -> T) -> T {
-        let before = PreviousSubscriber(dispatcher::get_default(Dispatch::clone));
-        let before = before.with_filter(filter_fn(|metadata| metadata.is_event() && !is_record(metadata)));
-        tracing::subscriber::with_default(tracing_subscriber::registry().with(self.layer()).with(before), f)
+        let previous = PreviousSubscriber(dispatcher::get_default(Dispatch::clone));
+        let previous =
+            previous.with_filter(filter_fn(|metadata| metadata.is_event() && !is_record(metadata)));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(self.layer()).with(previous), f)
     }
 
     /// Writes a record directly, without `tracing`.

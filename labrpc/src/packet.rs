@@ -29,7 +29,7 @@ impl<T: tarpc::RequestName> tarpc::RequestName for Packet<T> {
 pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {
     // Most messages fit, and growing from zero would copy them several times.
     postcard::to_io(message, Vec::with_capacity(64))
-        .unwrap_or_else(|why| panic!("postcard cannot serialize `{}`: {why}", std::any::type_name::<T>()))
+        .unwrap_or_else(|error| panic!("postcard cannot serialize `{}`: {error}", std::any::type_name::<T>()))
 }
 
 /// Deserializes a message.
@@ -37,6 +37,6 @@ pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {
 /// # Errors
 /// Returns an error message if the bytes are not valid.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let named = |error| format!("cannot decode a message of type {}: {error}", std::any::type_name::<T>());
-    postcard::from_bytes(bytes).map_err(named)
+    let describe = |error| format!("cannot decode a message of type {}: {error}", std::any::type_name::<T>());
+    postcard::from_bytes(bytes).map_err(describe)
 }

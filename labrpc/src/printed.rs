@@ -14,20 +14,20 @@ pub type PrintHook = fn(Arguments<'_>) -> bool;
 
 static PRINT_HOOK: OnceLock<PrintHook> = OnceLock::new();
 
-/// Passes everything that is printed from now on to `taker`. Only the first call has an effect.
-pub fn offer_prints(taker: PrintHook) {
-    let _ = PRINT_HOOK.set(taker);
+/// Passes everything that is printed from now on to `hook`. Only the first call has an effect.
+pub fn offer_prints(hook: PrintHook) {
+    let _ = PRINT_HOOK.set(hook);
 }
 
 #[doc(hidden)]
-pub fn print(text: Arguments<'_>, to_error: bool) {
-    if let Some(taker) = PRINT_HOOK.get()
-        && taker(text)
+pub fn print(text: Arguments<'_>, to_stderr: bool) {
+    if let Some(hook) = PRINT_HOOK.get()
+        && hook(text)
     {
         return;
     }
     // As with `println!`, a closed terminal is not a reason to stop a server.
-    let _ = if to_error { io::stderr().write_fmt(text) } else { io::stdout().write_fmt(text) };
+    let _ = if to_stderr { io::stderr().write_fmt(text) } else { io::stdout().write_fmt(text) };
 }
 
 /// Writes a line to the trace of a simulated run, at the current virtual time. Outside a simulation, writes it to

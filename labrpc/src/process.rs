@@ -25,8 +25,8 @@ impl Process {
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
-    pub fn start(command: &mut Command, says: File) -> io::Result<Process> {
-        command.stdin(Stdio::piped()).stdout(says.try_clone()?).stderr(says).spawn().map(Process)
+    pub fn start(command: &mut Command, output: File) -> io::Result<Process> {
+        command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).spawn().map(Process)
     }
 
     /// Returns the process ID.
@@ -89,11 +89,11 @@ pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
         TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16))
     };
     // Hold all sockets until enough have been found.
-    let held: Vec<_> = PORTS.filter_map(|_| next().ok()).take(count).collect();
-    if held.len() < count {
+    let sockets: Vec<_> = PORTS.filter_map(|_| next().ok()).take(count).collect();
+    if sockets.len() < count {
         return Err(io::Error::new(io::ErrorKind::AddrInUse, "not enough free ports"));
     }
-    held.iter().map(TcpListener::local_addr).collect()
+    sockets.iter().map(TcpListener::local_addr).collect()
 }
 
 /// Sends an HTTP request to a server on this machine. Returns the status and the body, or `None` if there is no
@@ -103,9 +103,9 @@ pub fn http(port: u16, method: &str, path: &str, body: &str) -> Option<(u16, Str
     stream.set_read_timeout(Some(HTTP_TIMEOUT)).ok()?;
     // With HTTP/1.0, the response ends when the connection is closed.
     write!(stream, "{method} {path} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len()).ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    let (head, body) = answer.split_once("\r\n\r\n")?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
     Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
 }
 

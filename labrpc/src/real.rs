@@ -63,7 +63,7 @@ pub struct RealHost {
     /// `None` if the node stores its data elsewhere.
     disk: Option<FileDisk>,
     /// How the incarnation ended, or `None` while it is running.
-    ended: watch::Sender<Option<EndReason>>,
+    end_reason: watch::Sender<Option<EndReason>>,
 }
 
 #[derive(Clone)]
@@ -75,22 +75,25 @@ enum EndReason {
 /// Monotonic time since the start of the run.
 #[derive(Clone, Copy)]
 struct Clock {
-    begin: Instant,
+    start: Instant,
     elapsed: Duration,
 }
 
 impl Clock {
     fn now(&self) -> Duration {
-        self.elapsed + self.begin.elapsed()
+        self.elapsed + self.start.elapsed()
     }
 }
 
 /// Passes records to `tracing` if a trace is being written.
-struct TracingSink(Clock, bool);
+struct TracingSink {
+    clock: Clock,
+    enabled: bool,
+}
 
 impl Sink for TracingSink {
     fn now_ns(&self) -> u64 {
-        u64::try_from(self.0.now().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.clock.now().as_nanos()).unwrap_or(u64::MAX)
     }
 
     fn take(&self, record: Record) {
@@ -98,7 +101,7 @@ impl Sink for TracingSink {
     }
 
     fn keeps(&self) -> bool {
-        self.1
+        self.enabled
     }
 }
 
@@ -109,8 +112,8 @@ impl RealHost {
     /// Returns an error if the operating system cannot provide a random seed.
     pub fn new(node: Node, disk: FileDisk, options: HostOptions) -> io::Result<Rc<RealHost>> {
         let incarnation = disk.incarnation();
-        RealHost::make(Some(disk), options, |clock| {
-            Recorder::new(Rc::new(TracingSink(clock, true)), node, incarnation)
+        RealHost::build(Some(disk), options, |clock| {
+            Recorder::new(Rc::new(TracingSink { clock, enabled: true }), node, incarnation)
         })
     }
 
@@ -125,8 +128,8 @@ impl RealHost {
         options: HostOptions,
         traced: bool,
     ) -> io::Result<Rc<RealHost>> {
-        RealHost::make(None, options, |clock| {
-            Recorder::new(Rc::new(TracingSink(clock, traced)), node, incarnation)
+        RealHost::build(None, options, |clock| {
+            Recorder::new(Rc::new(TracingSink { clock, enabled: traced }), node, incarnation)
         })
     }
 
@@ -143,10 +146,10 @@ impl RealHost {
     /// # Errors
     /// Returns an error if the operating system cannot provide a random seed.
     pub fn with_recorder(recorder: Recorder, options: HostOptions) -> io::Result<Rc<RealHost>> {
-        RealHost::make(None, options, |_| recorder)
+        RealHost::build(None, options, |_| recorder)
     }
 
-    fn make(
+    fn build(
         disk: Option<FileDisk>,
         options: HostOptions,
         recorder: impl FnOnce(Clock) -> Recorder,
@@ -155,27 +158,27 @@ impl RealHost {
             Some(seed) => seed,
             None => SysRng.try_next_u64().map_err(io::Error::other)?,
         };
-        let clock = Clock { begin: Instant::now(), elapsed: options.elapsed };
+        let clock = Clock { start: Instant::now(), elapsed: options.elapsed };
         Ok(Rc::new(RealHost {
             clock,
             random: RefCell::new(Pcg64Mcg::seed_from_u64(seed)),
             recorder: recorder(clock),
             disk,
-            ended: watch::Sender::new(None),
+            end_reason: watch::Sender::new(None),
         }))
     }
 
     /// Ends the incarnation: all spawned tasks are dropped, and nothing more is recorded.
     pub fn end(&self) {
         self.recorder.close();
-        end(&self.ended, EndReason::Stopped);
+        end(&self.end_reason, EndReason::Stopped);
     }
 
     /// Completes when the incarnation has ended. Returns the panic message if a task panicked, or `None` after
     /// [`end`](RealHost::end).
     pub async fn ended(&self) -> Option<String> {
-        let mut ended = self.ended.subscribe();
-        match ended.wait_for(Option::is_some).await.as_deref() {
+        let mut end_reason = self.end_reason.subscribe();
+        match end_reason.wait_for(Option::is_some).await.as_deref() {
             Ok(Some(EndReason::Panicked(message))) => Some(message.clone()),
             _ => None,
         }
@@ -183,11 +186,11 @@ impl RealHost {
 }
 
 /// Only the first call has an effect.
-fn end(ended: &watch::Sender<Option<EndReason>>, how: EndReason) {
-    ended.send_if_modified(|ended| {
-        let first = ended.is_none();
-        ended.get_or_insert(how);
-        first
+fn end(end_reason: &watch::Sender<Option<EndReason>>, reason: EndReason) {
+    end_reason.send_if_modified(|end_reason| {
+        let is_first = end_reason.is_none();
+        end_reason.get_or_insert(reason);
+        is_first
     });
 }
 
@@ -197,21 +200,22 @@ impl Host for RealHost {
     }
 
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()> {
-        let Clock { begin, elapsed } = self.clock;
-        Box::pin(sleep_until(begin + at.saturating_sub(elapsed)))
+        let Clock { start, elapsed } = self.clock;
+        Box::pin(sleep_until(start + at.saturating_sub(elapsed)))
     }
 
     fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
-        let mut over = self.ended.subscribe();
-        let (ended, recorder) = (self.ended.clone(), self.recorder.clone());
+        let mut end_receiver = self.end_reason.subscribe();
+        let end_reason = self.end_reason.clone();
+        let recorder = self.recorder.clone();
         spawn_local(async move {
             tokio::select! {
                 // This branch is polled first, so that no task runs after the incarnation has ended.
                 biased;
-                _ = over.wait_for(Option::is_some) => {}
+                _ = end_receiver.wait_for(Option::is_some) => {}
                 result = AssertUnwindSafe(task).catch_unwind() => if let Err(panic) = result {
                     recorder.close();
-                    end(&ended, EndReason::Panicked(panic_message(&*panic).to_owned()));
+                    end(&end_reason, EndReason::Panicked(panic_message(&*panic).to_owned()));
                 }
             }
         });

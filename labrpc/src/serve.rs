@@ -45,7 +45,7 @@ struct ReplyOptions {
 }
 
 /// A response, and whether it [may wait](allow_delayed_reply).
-pub(crate) type Answered<T> = (Packet<T>, bool);
+pub(crate) type Reply<T> = (Packet<T>, bool);
 
 /// Returns the request that the current task is handling, if any.
 pub fn incoming() -> Option<Incoming> {
@@ -66,9 +66,9 @@ pub fn allow_delayed_reply() {
 }
 
 /// Ends the current call with an error. Never returns, because the task is dropped.
-pub async fn refuse<T>(kind: ErrorKind, why: String) -> T {
+pub async fn refuse<T>(kind: ErrorKind, message: String) -> T {
     // Outside a call, there is no caller to notify.
-    let _ = REPLY.try_with(|reply| reply.refusal.set(Some(ServerError::new(kind, why))));
+    let _ = REPLY.try_with(|reply| reply.refusal.set(Some(ServerError::new(kind, message))));
     std::future::pending().await
 }
 
@@ -108,21 +108,21 @@ where
     }
 
     /// Handles an already decoded request.
-    pub(crate) async fn answer(&self, request: Packet<S::Req>) -> Result<Answered<S::Resp>, ServerError> {
+    pub(crate) async fn respond(&self, request: Packet<S::Req>) -> Result<Reply<S::Resp>, ServerError> {
         if request.from.server().is_some() && self.peer.is_some_and(|peer| peer != request.from) {
-            let why = format!("this connection does not belong to {}", request.from);
-            return Err(ServerError::new(ErrorKind::PermissionDenied, why));
+            let message = format!("this connection does not belong to {}", request.from);
+            return Err(ServerError::new(ErrorKind::PermissionDenied, message));
         }
         let incoming = Incoming { from: request.from, stamp: request.stamp };
         let serving = async {
-            let mut answer = pin!(self.service.clone().serve(context(), request.body));
-            let answer = poll_fn(|cx| match answer.as_mut().poll(cx) {
+            let mut response = pin!(self.service.clone().serve(context(), request.body));
+            let response = poll_fn(|cx| match response.as_mut().poll(cx) {
                 Poll::Pending => REPLY
                     .with(|reply| reply.refusal.take())
                     .map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
-                answered => answered,
+                ready => ready,
             });
-            Ok((answer.await?, REPLY.with(|reply| (reply.stamp.get(), reply.may_wait.get()))))
+            Ok((response.await?, REPLY.with(|reply| (reply.stamp.get(), reply.may_wait.get()))))
         };
         let (body, (stamp, may_wait)) =
             INCOMING.scope(incoming, REPLY.scope(ReplyOptions::default(), serving)).await?;
@@ -153,9 +153,10 @@ where
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
         let handler = self.clone();
         Box::pin(async move {
-            let body = decode(&request.body).map_err(|why| ServerError::new(ErrorKind::InvalidData, why))?;
+            let body =
+                decode(&request.body).map_err(|error| ServerError::new(ErrorKind::InvalidData, error))?;
             let (response, _) =
-                handler.answer(Packet { from: request.from, stamp: request.stamp, body }).await?;
+                handler.respond(Packet { from: request.from, stamp: request.stamp, body }).await?;
             Ok(Packet { from: response.from, stamp: response.stamp, body: encode(&response.body) })
         })
     }

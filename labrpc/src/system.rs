@@ -107,6 +107,6 @@ pub async fn connect(address: &str) -> io::Result<(Box<dyn Stream>, SocketAddr)>
     }
     let socket = TcpStream::connect(&*resolve(address).await?).await?;
     configure(&socket)?;
-    let own = socket.local_addr()?;
-    Ok((Box::new(socket), own))
+    let local_address = socket.local_addr()?;
+    Ok((Box::new(socket), local_address))
 }

@@ -11,16 +11,16 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 /// The minimum free stack space for calling the system allocator, even though it needs only a few hundred bytes.
 const MIN_STACK_BYTES: usize = 32 << 10;
 
-/// Runs `act`, which calls the system allocator, and adds `bytes` to the count.
-fn counted<T>(bytes: isize, act: impl FnOnce() -> T) -> T {
+/// Runs `call`, which calls the system allocator, and adds `bytes` to the count.
+fn counted<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
     STATE.with(|state| {
         if !state.enabled.get() {
-            return act();
+            return call();
         }
-        let here = 0_u8;
+        let stack_marker = 0_u8;
         // If the stack overflowed inside the allocator, its lock would stay held, and reporting the problem requires
         // memory.
-        if (&raw const here).addr().saturating_sub(state.stack.get()) < MIN_STACK_BYTES {
+        if (&raw const stack_marker).addr().saturating_sub(state.stack.get()) < MIN_STACK_BYTES {
             crate::platform::stack_is_full();
         }
         let allocated = state.allocated.get() + bytes;
@@ -30,7 +30,7 @@ fn counted<T>(bytes: isize, act: impl FnOnce() -> T) -> T {
             park_forever(Stuck::Memory);
         }
         state.allocating.set(true);
-        let result = act();
+        let result = call();
         state.allocating.set(false);
         result
     })
@@ -48,14 +48,14 @@ unsafe impl GlobalAlloc for CountingAllocator {
         counted(layout.size() as isize, || unsafe { System.alloc_zeroed(layout) })
     }
 
-    unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         // SAFETY: guaranteed by the caller.
-        counted(-(layout.size() as isize), || unsafe { System.dealloc(place, layout) });
+        counted(-(layout.size() as isize), || unsafe { System.dealloc(pointer, layout) });
     }
 
-    unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        let more = size as isize - layout.size() as isize;
+    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        let growth = size as isize - layout.size() as isize;
         // SAFETY: guaranteed by the caller.
-        counted(more, || unsafe { System.realloc(place, layout, size) })
+        counted(growth, || unsafe { System.realloc(pointer, layout, size) })
     }
 }

@@ -18,7 +18,8 @@ pub(crate) const FATAL_SIGNALS: [(c_int, &str); 5] = [
 /// Returns the virtual time in nanoseconds at which a futex wait times out. `FUTEX_WAIT` takes a relative timeout;
 /// `FUTEX_WAIT_BITSET` takes an absolute time on the clock that the operation selects.
 pub(crate) fn futex_deadline(operation: c_int, time: &timespec, now: u64) -> u64 {
-    let nanoseconds = |from| (time.tv_sec as u64).saturating_sub(from) * 1_000_000_000 + time.tv_nsec as u64;
+    let nanoseconds =
+        |origin| (time.tv_sec as u64).saturating_sub(origin) * 1_000_000_000 + time.tv_nsec as u64;
     match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => now.saturating_add(nanoseconds(0)),
         _ if operation & libc::FUTEX_CLOCK_REALTIME != 0 => nanoseconds(EPOCH),

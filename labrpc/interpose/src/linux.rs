@@ -66,19 +66,19 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn getrandom(to: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
+unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
     STATE.with(|state| {
         if !state.enabled.get() {
             type Real = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
             // SAFETY: guaranteed by the caller.
-            return unsafe { real!(c"getrandom" as Real)(to, length, flags) };
+            return unsafe { real!(c"getrandom" as Real)(buffer, length, flags) };
         }
         // SAFETY: the caller provides a buffer of this length.
-        let bytes = unsafe { std::slice::from_raw_parts_mut(to.cast::<MaybeUninit<u8>>(), length) };
+        let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
         for chunk in bytes.chunks_mut(8) {
-            let drawn = draw(state).to_le_bytes();
-            for (byte, drawn) in chunk.iter_mut().zip(drawn) {
-                byte.write(drawn);
+            let random = draw(state).to_le_bytes();
+            for (byte, random) in chunk.iter_mut().zip(random) {
+                byte.write(random);
             }
         }
         length as ssize_t
@@ -90,7 +90,7 @@ unsafe extern "C" fn clock_nanosleep(
     clock: clockid_t,
     flags: c_int,
     time: *const timespec,
-    rest: *mut timespec,
+    remaining: *mut timespec,
 ) -> c_int {
     if STATE.with(forbids_blocking) {
         // SAFETY: the caller provides a valid `timespec`.
@@ -100,13 +100,13 @@ unsafe extern "C" fn clock_nanosleep(
     }
     type Real = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
     // SAFETY: guaranteed by the caller.
-    unsafe { real!(c"clock_nanosleep" as Real)(clock, flags, time, rest) }
+    unsafe { real!(c"clock_nanosleep" as Real)(clock, flags, time, remaining) }
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn nanosleep(time: *const timespec, rest: *mut timespec) -> c_int {
+unsafe extern "C" fn nanosleep(time: *const timespec, remaining: *mut timespec) -> c_int {
     // SAFETY: guaranteed by the caller.
-    unsafe { clock_nanosleep(libc::CLOCK_REALTIME, 0, time, rest) }
+    unsafe { clock_nanosleep(libc::CLOCK_REALTIME, 0, time, remaining) }
 }
 
 type Start = extern "C" fn(*mut c_void) -> *mut c_void;
@@ -132,47 +132,47 @@ unsafe extern "C" fn pthread_create(
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
     number: c_long,
-    a: c_long,
-    b: c_long,
-    c: c_long,
-    d: c_long,
-    e: c_long,
-    f: c_long,
+    arg1: c_long,
+    arg2: c_long,
+    arg3: c_long,
+    arg4: c_long,
+    arg5: c_long,
+    arg6: c_long,
 ) -> c_long {
     type Real = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
     // SAFETY: this is the function's type.
     let real = unsafe { real!(c"syscall" as Real) };
     if number == libc::SYS_getrandom && STATE.with(|state| state.enabled.get()) {
         // SAFETY: guaranteed by the caller.
-        return unsafe { getrandom(a as *mut c_void, b as size_t, c as c_uint) as c_long };
+        return unsafe { getrandom(arg1 as *mut c_void, arg2 as size_t, arg3 as c_uint) as c_long };
     }
-    let waits = matches!(b as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
-    if number != libc::SYS_futex || !waits || !STATE.with(forbids_blocking) {
+    let is_wait = matches!(arg2 as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
+    if number != libc::SYS_futex || !is_wait || !STATE.with(forbids_blocking) {
         // SAFETY: guaranteed by the caller.
-        return unsafe { real(number, a, b, c, d, e, f) };
+        return unsafe { real(number, arg1, arg2, arg3, arg4, arg5, arg6) };
     }
-    if d != 0 {
+    if arg4 != 0 {
         note_misuse(Misuse::Wait);
         // The thread's clock must show that the time has elapsed, or the caller would wait again. SAFETY: the caller
         // provides a valid `timespec`.
-        let time = unsafe { &*(d as *const timespec) };
+        let time = unsafe { &*(arg4 as *const timespec) };
         STATE.with(|state| {
-            state.now.set(state.now.get().max(futex_deadline(b as c_int, time, state.now.get())))
+            state.now.set(state.now.get().max(futex_deadline(arg2 as c_int, time, state.now.get())))
         });
         // SAFETY: this is the thread's own `errno`.
         unsafe { *libc::__errno_location() = libc::ETIMEDOUT };
         return -1;
     }
     // Another run's thread may hold the lock briefly, for example to print, so wait for it in real time.
-    let wait = c_long::from(b as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
+    let wait = c_long::from(arg2 as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
     let limit = STATE.with(|state| state.lock_wait.get());
     let limit = timespec { tv_sec: limit.as_secs() as libc::time_t, tv_nsec: limit.subsec_nanos() as c_long };
     loop {
         // SAFETY: the caller provides the futex word, and `limit` is a local variable.
-        let woken = unsafe { real(number, a, wait, c, &raw const limit as c_long, 0, 0) };
+        let result = unsafe { real(number, arg1, wait, arg3, &raw const limit as c_long, 0, 0) };
         // SAFETY: this is the thread's own `errno`.
-        if woken == 0 || unsafe { *libc::__errno_location() } != libc::ETIMEDOUT {
-            return woken;
+        if result == 0 || unsafe { *libc::__errno_location() } != libc::ETIMEDOUT {
+            return result;
         }
         // Writing to standard output can take arbitrarily long if the reader is slow.
         if !with_blocking_allowed(|| Backtrace::force_capture().to_string()).contains("io::stdio") {
@@ -229,9 +229,9 @@ impl ThreadMonitor {
     pub fn for_current_thread() -> Option<ThreadMonitor> {
         let mut clock = 0;
         // SAFETY: a thread may query its own clock and id.
-        let (found, thread) =
+        let (result, thread) =
             unsafe { (libc::pthread_getcpuclockid(libc::pthread_self(), &mut clock), libc::gettid()) };
-        (found == 0).then_some(ThreadMonitor { clock, thread: c_long::from(thread) })
+        (result == 0).then_some(ThreadMonitor { clock, thread: c_long::from(thread) })
     }
 
     /// Returns the CPU time that the thread has used, or `None` once it has exited.
@@ -270,16 +270,17 @@ pub(crate) fn stack_is_full() {
 
 extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // SAFETY: the kernel fills in this structure.
-    let (raised, place) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
+    let (raised, address) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
     let number = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
     if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack.get())) {
-        let is_stack = signal == libc::SIGSEGV && (raised || place.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
-        park_forever(if is_stack { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[number].1) });
+        let is_stack_overflow =
+            signal == libc::SIGSEGV && (raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
+        park_forever(if is_stack_overflow { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[number].1) });
     }
     // The fault did not occur in a run. Restore the previous handler, which receives the signal when the fault recurs.
-    if let Some(before) = PREVIOUS_ACTIONS.get() {
+    if let Some(previous) = PREVIOUS_ACTIONS.get() {
         // SAFETY: this action was returned by the system.
-        unsafe { libc::sigaction(signal, &before[number], null_mut()) };
+        unsafe { libc::sigaction(signal, &previous[number], null_mut()) };
     }
 }
 
@@ -293,14 +294,14 @@ fn install_handlers() {
             action.sa_sigaction = on_stop as extern "C" fn(c_int) as usize;
             action.sa_flags = libc::SA_RESTART;
             libc::sigaction(libc::SIGURG, &action, null_mut());
-            let mut before: [libc::sigaction; FATAL_SIGNALS.len()] = zeroed();
+            let mut previous: [libc::sigaction; FATAL_SIGNALS.len()] = zeroed();
             action.sa_sigaction =
                 on_fault as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
             action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
-            for ((signal, _), before) in FATAL_SIGNALS.iter().zip(&mut before) {
-                libc::sigaction(*signal, null(), before);
+            for ((signal, _), previous) in FATAL_SIGNALS.iter().zip(&mut previous) {
+                libc::sigaction(*signal, null(), previous);
             }
-            let _ = PREVIOUS_ACTIONS.set(before);
+            let _ = PREVIOUS_ACTIONS.set(previous);
             for (signal, _) in FATAL_SIGNALS {
                 libc::sigaction(signal, &action, null_mut());
             }
@@ -318,12 +319,14 @@ pub(crate) fn begin() {
     install_handlers();
     // SAFETY: a thread may query its own attributes.
     unsafe {
-        let (mut attributes, mut low, mut size) = (zeroed(), null_mut(), 0);
+        let mut attributes = zeroed();
+        let mut lowest_address = null_mut();
+        let mut size = 0;
         if libc::pthread_getattr_np(libc::pthread_self(), &mut attributes) == 0 {
-            libc::pthread_attr_getstack(&attributes, &mut low, &mut size);
+            libc::pthread_attr_getstack(&attributes, &mut lowest_address, &mut size);
             libc::pthread_attr_destroy(&mut attributes);
         }
-        STATE.with(|state| state.stack.set(low as usize));
+        STATE.with(|state| state.stack.set(lowest_address as usize));
     }
     // Pages that are never touched cost nothing.
     SIGNAL_STACK.set(vec![0; SIGNAL_STACK_BYTES]);
@@ -350,6 +353,6 @@ pub fn fork() -> std::io::Result<bool> {
 /// Returns whether crates that look up `getrandom` by name get this crate's implementation.
 pub(crate) fn random_bytes_are_ours() -> bool {
     // SAFETY: the name is null-terminated.
-    let found = unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"getrandom".as_ptr()) };
-    std::ptr::eq(found, getrandom as *const c_void)
+    let symbol = unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"getrandom".as_ptr()) };
+    std::ptr::eq(symbol, getrandom as *const c_void)
 }

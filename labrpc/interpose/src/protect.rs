@@ -70,14 +70,15 @@ fn test_this_thread() -> Guarantee {
     let limits = Limits { memory: usize::MAX, lock_wait: Duration::from_secs(1) };
     let _protected = protect(7, limits, |_, _| ());
     set_now(12_345_000_000_000);
-    let (instant, time) = (Instant::now(), SystemTime::now());
+    let instant = Instant::now();
+    let time = SystemTime::now();
     set_now(12_346_000_000_000);
     let second = Duration::from_secs(1);
     let clock = instant.elapsed() == second && time.elapsed().ok() == Some(second);
     let draws = || STATE.with(|state| state.draws.get());
-    let drawn = draws();
+    let draws_before = draws();
     drop(std::hash::RandomState::new());
-    let hash_order = draws() > drawn;
+    let hash_order = draws() > draws_before;
     forbid_blocking(true);
     let refused = std::thread::Builder::new().spawn(|| ()).is_err();
     forbid_blocking(false);

@@ -115,22 +115,22 @@ pub(crate) fn note_misuse(misuse: Misuse) {
 
 /// Runs this crate's own code in the middle of a node's code. Backtraces need a lock that all threads share, and
 /// waiting for it is not misuse.
-pub(crate) fn with_blocking_allowed<T>(act: impl FnOnce() -> T) -> T {
+pub(crate) fn with_blocking_allowed<T>(action: impl FnOnce() -> T) -> T {
     let forbidden = STATE.with(|state| state.blocking_forbidden.replace(false));
-    let result = act();
+    let result = action();
     STATE.with(|state| state.blocking_forbidden.set(forbidden));
     result
 }
 
 /// Reports that this thread is stuck, and parks it forever.
-pub(crate) fn park_forever(why: Stuck) -> ! {
+pub(crate) fn park_forever(reason: Stuck) -> ! {
     let on_stuck = STATE.with(|state| {
         // Turn protection off, because the reporting code needs memory and locks.
         state.enabled.set(false);
         state.on_stuck.take()
     });
     if let Some(on_stuck) = on_stuck {
-        on_stuck(why, Backtrace::force_capture());
+        on_stuck(reason, Backtrace::force_capture());
     }
     loop {
         std::thread::park();
@@ -147,16 +147,16 @@ pub(crate) fn draw(state: &State) -> u64 {
     (mixed ^ (mixed >> 31)).wrapping_sub(state.next_random_offset.take())
 }
 
-/// Calls `act`, which creates this thread's first `RandomState`, without affecting the code under test: the next
+/// Calls `action`, which creates this thread's first `RandomState`, without affecting the code under test: the next
 /// `RandomState` gets the keys that the first one would have had, and the random byte stream is reset.
 ///
 /// The standard library draws two keys per thread, and increments the first key for each subsequent `RandomState`.
-pub fn hide_first_hash(act: impl FnOnce()) {
+pub fn hide_first_hash(action: impl FnOnce()) {
     let random = STATE.with(|state| {
         state.next_random_offset.set(1);
         state.random.get()
     });
-    act();
+    action();
     STATE.with(|state| {
         state.next_random_offset.set(0);
         state.random.set(random);

@@ -21,11 +21,11 @@ fn main() -> ExitCode {
         first_waits();
         return ExitCode::SUCCESS;
     }
-    let everywhere: [(&str, fn()); 2] = [
+    let portable: [(&str, fn()); 2] = [
         ("other_threads_are_unaffected", other_threads),
         ("threads_can_wait_concurrently", concurrent_first_waits),
     ];
-    let promised: [(&str, fn()); 12] = [
+    let linux_only: [(&str, fn()); 12] = [
         ("exit_is_intercepted", process_exit),
         ("the_guarantee_is_complete", guarantee),
         ("clocks_show_virtual_time", clocks),
@@ -39,15 +39,15 @@ fn main() -> ExitCode {
         ("infinite_loops_and_recursion_are_detected", infinite_loop_and_recursion),
         ("a_stack_overflow_in_the_allocator_is_detected", overflow_in_allocator),
     ];
-    let here = cfg!(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")));
+    let is_supported = cfg!(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")));
     let trial = |(name, test): (&str, fn())| {
         Trial::test(name, move || {
             test();
             Ok(())
         })
     };
-    let promised = promised.into_iter().map(|one| trial(one).with_ignored_flag(!here));
-    let tests = everywhere.into_iter().map(trial).chain(promised).collect();
+    let linux_only = linux_only.into_iter().map(|test| trial(test).with_ignored_flag(!is_supported));
+    let tests = portable.into_iter().map(trial).chain(linux_only).collect();
     let failed = libtest_mimic::run(&Arguments::from_args(), tests).has_failed();
     labrpc_interpose::end_program(if failed { 101 } else { 0 })
 }
@@ -78,26 +78,26 @@ fn concurrent_first_waits() {
 
 const LIMITS: Limits = Limits { memory: 1 << 26, lock_wait: Duration::from_millis(50) };
 
-/// Runs `act` on a new, protected thread.
-fn protected<T: Send + 'static>(seed: u64, act: impl FnOnce() -> T + Send + 'static) -> T {
-    let act = move || {
+/// Runs `action` on a new, protected thread.
+fn protected<T: Send + 'static>(seed: u64, action: impl FnOnce() -> T + Send + 'static) -> T {
+    let action = move || {
         let _protected = protect(seed, LIMITS, |_, _| ());
-        act()
+        action()
     };
-    thread::spawn(act).join().expect("the thread does not panic")
+    thread::spawn(action).join().expect("the thread does not panic")
 }
 
-/// Runs `act` on a new thread until it gets stuck. Returns the reason and the backtrace.
-fn run_until_stuck(act: impl FnOnce() + Send + 'static) -> (Stuck, String) {
+/// Runs `action` on a new thread until it gets stuck. Returns the reason and the backtrace.
+fn run_until_stuck(action: impl FnOnce() + Send + 'static) -> (Stuck, String) {
     static REPORT: Mutex<Option<mpsc::Sender<(Stuck, String)>>> = Mutex::new(None);
     static SERIAL: Mutex<()> = Mutex::new(());
-    fn report(why: Stuck, backtrace: Backtrace) {
-        let to = REPORT.lock().expect("the lock is not poisoned").take().expect("a test is listening");
-        to.send((why, backtrace.to_string())).expect("a test is listening");
+    fn report(reason: Stuck, backtrace: Backtrace) {
+        let sender = REPORT.lock().expect("the lock is not poisoned").take().expect("a test is listening");
+        sender.send((reason, backtrace.to_string())).expect("a test is listening");
     }
-    let _one = SERIAL.lock();
-    let (to, from) = mpsc::channel();
-    *REPORT.lock().expect("the lock is not poisoned") = Some(to);
+    let _serial = SERIAL.lock();
+    let (sender, receiver) = mpsc::channel();
+    *REPORT.lock().expect("the lock is not poisoned") = Some(sender);
     let (started, monitor) = mpsc::channel();
     thread::spawn(move || {
         started
@@ -105,11 +105,11 @@ fn run_until_stuck(act: impl FnOnce() + Send + 'static) -> (Stuck, String) {
             .expect("the receiver exists");
         let _protected = protect(1, LIMITS, report);
         forbid_blocking(true);
-        act();
+        action();
     });
     let monitor = monitor.recv().expect("the thread starts");
     loop {
-        if let Ok(report) = from.recv_timeout(Duration::from_millis(20)) {
+        if let Ok(report) = receiver.recv_timeout(Duration::from_millis(20)) {
             return report;
         }
         if monitor.cpu_time().expect("the thread does not end") > Duration::from_millis(200) {
@@ -124,7 +124,8 @@ fn guarantee() {
 
 fn clocks() {
     protected(1, || {
-        let (instant, time) = (Instant::now(), SystemTime::now());
+        let instant = Instant::now();
+        let time = SystemTime::now();
         set_now(2_500_000_001);
         assert_eq!(instant.elapsed(), Duration::from_nanos(2_500_000_001));
         assert_eq!(time.elapsed().ok(), Some(Duration::from_nanos(2_500_000_001)));
@@ -139,32 +140,36 @@ fn sample_randomness() -> (Vec<u32>, u64) {
 
 fn randomness() {
     assert_eq!(protected(5, sample_randomness), protected(5, sample_randomness));
-    let (one, other) = (protected(5, sample_randomness), protected(6, sample_randomness));
-    assert!(one.0 != other.0 && one.1 != other.1);
+    let first = protected(5, sample_randomness);
+    let second = protected(6, sample_randomness);
+    assert!(first.0 != second.0 && first.1 != second.1);
 }
 
 fn sleeping() {
-    let real = Instant::now();
-    let noticed = protected(1, || {
+    let start = Instant::now();
+    let misuse = protected(1, || {
         forbid_blocking(true);
         thread::sleep(Duration::from_secs(3_600));
         forbid_blocking(false);
-        take_misuse().map(|(what, at)| (what, at.to_string()))
+        take_misuse().map(|(kind, backtrace)| (kind, backtrace.to_string()))
     });
-    let (what, at) = noticed.expect("the misuse is detected");
-    assert_eq!(what, Misuse::Sleep(Duration::from_secs(3_600)));
-    assert!(at.contains("interpose.rs") && real.elapsed() < Duration::from_secs(3_000), "{at}");
+    let (kind, backtrace) = misuse.expect("the misuse is detected");
+    assert_eq!(kind, Misuse::Sleep(Duration::from_secs(3_600)));
+    assert!(
+        backtrace.contains("interpose.rs") && start.elapsed() < Duration::from_secs(3_000),
+        "{backtrace}"
+    );
 }
 
 fn thread_spawn() {
-    let noticed = protected(1, || {
-        let outside = thread::Builder::new().spawn(|| 7).map(thread::JoinHandle::join);
+    let misuse = protected(1, || {
+        let allowed = thread::Builder::new().spawn(|| 7).map(thread::JoinHandle::join);
         forbid_blocking(true);
         let refused = thread::Builder::new().spawn(|| 7).is_err();
         forbid_blocking(false);
-        (outside.is_ok(), refused, take_misuse().map(|(what, _)| what))
+        (allowed.is_ok(), refused, take_misuse().map(|(kind, _)| kind))
     });
-    assert_eq!(noticed, (true, true, Some(Misuse::Thread)));
+    assert_eq!(misuse, (true, true, Some(Misuse::Thread)));
 }
 
 fn backtrace_at_depth(depth: u64) -> usize {
@@ -186,22 +191,22 @@ fn concurrent_backtraces() {
             }
         })
     });
-    let (to, from) = mpsc::channel();
-    let told: Vec<Option<Misuse>> = (0..10)
+    let (sender, receiver) = mpsc::channel();
+    let misuse: Vec<Option<Misuse>> = (0..10)
         .map(|_| {
-            let to = to.clone();
+            let sender = sender.clone();
             thread::spawn(move || {
                 let limits = Limits { lock_wait: Duration::from_micros(1), ..LIMITS };
                 let _protected = protect(1, limits, |_, _| STUCK.store(true, Ordering::SeqCst));
                 forbid_blocking(true);
                 thread::sleep(Duration::from_secs(1));
                 forbid_blocking(false);
-                to.send(take_misuse().map(|(what, _)| what)).expect("the receiver exists");
+                sender.send(take_misuse().map(|(kind, _)| kind)).expect("the receiver exists");
             });
             // A stuck thread never responds.
             while !STUCK.load(Ordering::SeqCst) {
-                if let Ok(told) = from.recv_timeout(Duration::from_millis(20)) {
-                    return told;
+                if let Ok(misuse) = receiver.recv_timeout(Duration::from_millis(20)) {
+                    return misuse;
                 }
             }
             None
@@ -209,59 +214,59 @@ fn concurrent_backtraces() {
         .collect();
     DONE.store(true, Ordering::SeqCst);
     others.into_iter().for_each(|other| other.join().expect("the thread does not panic"));
-    assert_eq!(told, [Some(Misuse::Sleep(Duration::from_secs(1))); 10]);
+    assert_eq!(misuse, [Some(Misuse::Sleep(Duration::from_secs(1))); 10]);
 }
 
 fn waiting() {
-    let noticed = protected(1, || {
+    let misuse = protected(1, || {
         forbid_blocking(true);
-        let (_to, from) = mpsc::channel::<()>();
-        let late = from.recv_timeout(Duration::from_secs(3_600)).is_err();
+        let (_sender, receiver) = mpsc::channel::<()>();
+        let timed_out = receiver.recv_timeout(Duration::from_secs(3_600)).is_err();
         forbid_blocking(false);
-        (late, take_misuse().map(|(what, _)| what))
+        (timed_out, take_misuse().map(|(kind, _)| kind))
     });
-    assert_eq!(noticed, (true, Some(Misuse::Wait)));
+    assert_eq!(misuse, (true, Some(Misuse::Wait)));
     // The standard library waits with an absolute deadline, whereas this crate uses a relative timeout.
-    let noticed = protected(1, || {
+    let misuse = protected(1, || {
         forbid_blocking(true);
-        let nobody = (parking_lot::Mutex::new(()), parking_lot::Condvar::new());
+        let condition = (parking_lot::Mutex::new(()), parking_lot::Condvar::new());
         let hour = Duration::from_secs(3_600);
-        let late = nobody.1.wait_while_for(&mut nobody.0.lock(), |()| true, hour).timed_out();
+        let timed_out = condition.1.wait_while_for(&mut condition.0.lock(), |()| true, hour).timed_out();
         forbid_blocking(false);
-        (late, take_misuse().map(|(what, _)| what))
+        (timed_out, take_misuse().map(|(kind, _)| kind))
     });
-    assert_eq!(noticed, (true, Some(Misuse::Wait)));
+    assert_eq!(misuse, (true, Some(Misuse::Wait)));
 }
 
 /// Covers both the first thread to terminate the program and a later one, which the standard library would block.
 fn process_exit() {
     for _ in 0..2 {
-        let (why, at) = run_until_stuck(|| std::process::exit(0));
-        assert_eq!(why, Stuck::Exit);
-        assert!(at.contains("process_exit"), "{at}");
+        let (reason, backtrace) = run_until_stuck(|| std::process::exit(0));
+        assert_eq!(reason, Stuck::Exit);
+        assert!(backtrace.contains("process_exit"), "{backtrace}");
     }
-    let (why, _) = run_until_stuck(|| std::process::abort());
-    assert!(matches!(why, Stuck::Signal(_)), "{why:?}");
+    let (reason, _) = run_until_stuck(|| std::process::abort());
+    assert!(matches!(reason, Stuck::Signal(_)), "{reason:?}");
 }
 
 fn deadlock() {
-    let (why, at) = run_until_stuck(|| {
-        let nobody = (Mutex::new(()), Condvar::new());
-        drop(nobody.1.wait(nobody.0.lock().expect("the lock is not poisoned")));
+    let (reason, backtrace) = run_until_stuck(|| {
+        let condition = (Mutex::new(()), Condvar::new());
+        drop(condition.1.wait(condition.0.lock().expect("the lock is not poisoned")));
     });
-    assert_eq!(why, Stuck::Lock);
-    assert!(at.contains("Condvar"), "{at}");
+    assert_eq!(reason, Stuck::Lock);
+    assert!(backtrace.contains("Condvar"), "{backtrace}");
 }
 
 fn memory() {
-    let (why, at) = run_until_stuck(|| {
-        let mut all = Vec::new();
+    let (reason, backtrace) = run_until_stuck(|| {
+        let mut blocks = Vec::new();
         loop {
-            all.push(vec![1_u8; 4096]);
+            blocks.push(vec![1_u8; 4096]);
         }
     });
-    assert_eq!(why, Stuck::Memory);
-    assert!(at.contains("interpose.rs"), "{at}");
+    assert_eq!(reason, Stuck::Memory);
+    assert!(backtrace.contains("interpose.rs"), "{backtrace}");
     // Freed memory does not count.
     protected(1, || (0..1_000).for_each(|_| drop(std::hint::black_box(vec![1_u8; 1 << 20]))));
 }
@@ -271,19 +276,19 @@ fn recurse_forever(number: u64) -> u64 {
 }
 
 fn infinite_loop_and_recursion() {
-    let (why, at) = run_until_stuck(|| {
+    let (reason, backtrace) = run_until_stuck(|| {
         loop {
             // The loop allocates, so the signal may arrive inside the allocator.
             drop(std::hint::black_box(vec![1_u8; 16]));
         }
     });
-    assert_eq!(why, Stuck::Loop);
-    assert!(at.contains("interpose.rs"), "{at}");
-    let (why, at) = run_until_stuck(|| {
+    assert_eq!(reason, Stuck::Loop);
+    assert!(backtrace.contains("interpose.rs"), "{backtrace}");
+    let (reason, backtrace) = run_until_stuck(|| {
         std::hint::black_box(recurse_forever(1));
     });
-    assert_eq!(why, Stuck::Stack);
-    assert!(at.contains("recurse_forever"));
+    assert_eq!(reason, Stuck::Stack);
+    assert!(backtrace.contains("recurse_forever"));
 }
 
 /// Allocates at every recursion depth.
@@ -291,9 +296,9 @@ fn holding(depth: u64) -> u64 {
     if std::hint::black_box(depth) == 0 {
         return 0;
     }
-    let room = std::hint::black_box([1_u8; 512]);
-    let kept = std::hint::black_box(vec![room[0]; 24]);
-    holding(depth + 1) + kept.len() as u64
+    let padding = std::hint::black_box([1_u8; 512]);
+    let allocation = std::hint::black_box(vec![padding[0]; 24]);
+    holding(depth + 1) + allocation.len() as u64
 }
 
 /// Starts the same recursion below `frames` small stack frames.
@@ -305,11 +310,11 @@ fn recurse_after_frames(frames: u64) -> u64 {
 /// allocator.
 fn overflow_in_allocator() {
     for frames in 0..32 {
-        let (why, at) = run_until_stuck(move || {
+        let (reason, backtrace) = run_until_stuck(move || {
             std::hint::black_box(recurse_after_frames(frames));
         });
-        assert_eq!(why, Stuck::Stack);
-        assert!(at.contains("holding"), "{at}");
+        assert_eq!(reason, Stuck::Stack);
+        assert!(backtrace.contains("holding"), "{backtrace}");
     }
 }
 

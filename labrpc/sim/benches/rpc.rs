@@ -94,17 +94,21 @@ fn main() {
     }
     eprintln!("\r                 ");
     let rate = |kind: usize| (u64::from(CLIENTS) * CALLS) as f64 / best[kind].as_secs_f64();
-    let of = |kind: usize, other: usize| rate(kind) / rate(other);
+    let ratio = |kind: usize, other: usize| rate(kind) / rate(other);
     println!(
         "{} calls by {CLIENTS} clients over 1-5 ms links, best of {ROUNDS} rounds",
         u64::from(CLIENTS) * CALLS
     );
     println!("  bare               {:>9.0} calls/s  (mpsc and oneshot channels with the same heap)", rate(0));
-    println!("  rpc                {:>9.0} calls/s  {:.2} of bare   (goal 0.30)", rate(1), of(1, 0));
-    let four = "4 records per call, all rules";
-    println!("  judged             {:>9.0} calls/s  {:.2} of rpc    (goal 0.50; {four})", rate(2), of(2, 1));
-    println!("  rpc, protected     {:>9.0} calls/s  {:.2} of rpc", rate(3), of(3, 1));
-    println!("  judged, protected  {:>9.0} calls/s  {:.2} of judged", rate(4), of(4, 2));
+    println!("  rpc                {:>9.0} calls/s  {:.2} of bare   (goal 0.30)", rate(1), ratio(1, 0));
+    let note = "4 records per call, all rules";
+    println!(
+        "  judged             {:>9.0} calls/s  {:.2} of rpc    (goal 0.50; {note})",
+        rate(2),
+        ratio(2, 1)
+    );
+    println!("  rpc, protected     {:>9.0} calls/s  {:.2} of rpc", rate(3), ratio(3, 1));
+    println!("  judged, protected  {:>9.0} calls/s  {:.2} of judged", rate(4), ratio(4, 2));
 }
 
 /// Runs on a fresh thread, protected or not.
@@ -118,19 +122,20 @@ fn run_on_new_thread((run, protected): Benchmark, seed: u64) -> Duration {
 }
 
 fn timed(sim: &Sim, main: impl Future<Output = ()> + 'static) -> Duration {
-    let (monitor, begin) = (ThreadMonitor::for_current_thread(), Instant::now());
-    let used = || monitor.as_ref().and_then(ThreadMonitor::cpu_time);
-    let before = used();
+    let monitor = ThreadMonitor::for_current_thread();
+    let start = Instant::now();
+    let cpu_time = || monitor.as_ref().and_then(ThreadMonitor::cpu_time);
+    let before = cpu_time();
     let (outcome, _) = sim.run(main);
     assert_eq!(outcome, labrpc_sim::Outcome::Completed);
-    match (before, used()) {
+    match (before, cpu_time()) {
         (Some(before), Some(after)) => after - before,
-        _ => begin.elapsed(),
+        _ => start.elapsed(),
     }
 }
 
 /// Runs the same number of calls for each client, with all clients running concurrently.
-async fn clients<F, T>(hosts: Vec<Rc<dyn Host>>, one_client: F)
+async fn clients<F, T>(hosts: Vec<Rc<dyn Host>>, run_client: F)
 where
     F: Fn(Rc<dyn Host>) -> T,
     T: Future<Output = ()> + 'static,
@@ -138,7 +143,8 @@ where
     let (done, mut all_done) = mpsc::unbounded_channel();
     let count = hosts.len();
     for host in hosts {
-        let (client, done) = (one_client(host.clone()), done.clone());
+        let client = run_client(host.clone());
+        let done = done.clone();
         host.spawn(Box::pin(async move {
             client.await;
             done.send(()).expect("the test is waiting");
@@ -156,9 +162,9 @@ fn bare(seed: u64) -> Duration {
         let server = world.start(Server(100).into());
         let (to_server, mut requests) = mpsc::unbounded_channel::<(Message, oneshot::Sender<u64>)>();
         server.spawn(Box::pin(async move {
-            while let Some((message, answer)) = requests.recv().await {
+            while let Some((message, reply)) = requests.recv().await {
                 // Ignore the error if the caller is gone.
-                let _ = answer.send(message.commit);
+                let _ = reply.send(message.commit);
             }
         }));
         let hosts = (1..=CLIENTS).map(|n| world.start(Server(n).into())).collect();
@@ -167,10 +173,10 @@ fn bare(seed: u64) -> Duration {
             async move {
                 let delay = || host.now() + Duration::from_nanos(host.draw(DELAY_NS.0..=DELAY_NS.1));
                 for n in 0..CALLS {
-                    let (answer, answered) = oneshot::channel();
+                    let (reply, reply_receiver) = oneshot::channel();
                     host.sleep_until(delay()).await;
-                    to_server.send((Message::new(n), answer)).expect("the server is waiting");
-                    assert_eq!(answered.await, Ok(n));
+                    to_server.send((Message::new(n), reply)).expect("the server is waiting");
+                    assert_eq!(reply_receiver.await, Ok(n));
                     host.sleep_until(delay()).await;
                 }
             }
@@ -233,9 +239,9 @@ fn calls(seed: u64, judged: bool) -> Duration {
                     for n in 0..CALLS {
                         let stamp = recorder.record(sent(Kind::AppendRequest, server), None, None);
                         let request = ServiceRequest::Append { message: Message::new(n) };
-                        let answer = end.call_stamped(Some(stamp), request).await;
-                        let (cause, ServiceResponse::Append(answer)) = answer.expect("no message is lost");
-                        assert_eq!(answer, n);
+                        let reply = end.call_stamped(Some(stamp), request).await;
+                        let (cause, ServiceResponse::Append(reply)) = reply.expect("no message is lost");
+                        assert_eq!(reply, n);
                         let received = Event::Recv {
                             kind: Kind::AppendReply,
                             from: server,

@@ -19,7 +19,7 @@ pub(crate) enum Action {
 struct Scheduled {
     at: u64,
     order: u64,
-    due: Action,
+    action: Action,
 }
 
 impl PartialEq for Scheduled {
@@ -36,7 +36,7 @@ impl PartialOrd for Scheduled {
 impl Ord for Scheduled {
     fn cmp(&self, other: &Self) -> Ordering {
         // A single number is compared without a branch.
-        let key = |one: &Scheduled| u128::from(one.at) << 64 | u128::from(one.order);
+        let key = |scheduled: &Scheduled| u128::from(scheduled.at) << 64 | u128::from(scheduled.order);
         key(self).cmp(&key(other))
     }
 }
@@ -55,11 +55,11 @@ impl Clock {
     }
 
     /// Schedules an action for `at`, after everything already scheduled for that instant.
-    pub(crate) fn schedule(&self, at: u64, due: Action) {
+    pub(crate) fn schedule(&self, at: u64, action: Action) {
         let order = self.order.get();
         self.order.set(order + 1);
         let at = at.max(self.now());
-        self.heap.borrow_mut().push(Reverse(Scheduled { at, order, due }));
+        self.heap.borrow_mut().push(Reverse(Scheduled { at, order, action }));
     }
 
     /// Advances to the next action and returns it. Sleeps that have been dropped are skipped without advancing the
@@ -67,11 +67,11 @@ impl Clock {
     pub(crate) fn next(&self) -> Option<Action> {
         loop {
             let Reverse(next) = self.heap.borrow_mut().pop()?;
-            let abandoned = matches!(&next.due, Action::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
+            let abandoned = matches!(&next.action, Action::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
             if !abandoned {
                 self.now.set(next.at);
                 labrpc_interpose::set_now(next.at);
-                return Some(next.due);
+                return Some(next.action);
             }
         }
     }
@@ -126,7 +126,7 @@ impl Future for Sleep {
 /// Stores the task's waker, unless it is already there.
 pub(crate) fn register(waker: &RefCell<Option<Waker>>, cx: &Context<'_>) {
     match &mut *waker.borrow_mut() {
-        Some(known) => known.clone_from(cx.waker()),
-        none => *none = Some(cx.waker().clone()),
+        Some(stored) => stored.clone_from(cx.waker()),
+        empty => *empty = Some(cx.waker().clone()),
     }
 }

@@ -91,10 +91,10 @@ impl SimDisk {
         }
     }
 
-    fn mark_synced(&self, upto: u64) {
-        self.durable.set(self.durable.get().max(upto));
-        let (below, once) = self.forget.get();
-        if self.durable.get() >= once {
+    fn mark_synced(&self, up_to: u64) {
+        self.durable.set(self.durable.get().max(up_to));
+        let (below, durable_at) = self.forget.get();
+        if self.durable.get() >= durable_at {
             self.records.borrow_mut().retain(|(number, _)| *number >= below);
         }
         self.pass_crash_point();
@@ -125,13 +125,13 @@ impl Disk for DiskHandle {
             return Box::pin(std::future::pending());
         }
         let disk = self.disk.clone();
-        let upto = disk.written.get();
-        let took = disk.random.borrow_mut().draw(SYNC_NS);
+        let up_to = disk.written.get();
+        let duration = disk.random.borrow_mut().draw(SYNC_NS);
         // The waiting task is dropped when its incarnation ends, so no sync completes after a crash.
-        let sleep = disk.clock.sleep_until(disk.clock.now() + took);
+        let sleep = disk.clock.sleep_until(disk.clock.now() + duration);
         Box::pin(async move {
             sleep.await;
-            disk.mark_synced(upto);
+            disk.mark_synced(up_to);
             Ok(())
         })
     }

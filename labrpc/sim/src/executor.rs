@@ -193,11 +193,11 @@ impl Executor {
         self.drop_tasks(|_| true);
     }
 
-    fn drop_tasks(&self, dies: impl Fn(&Incarnation) -> bool) {
+    fn drop_tasks(&self, should_drop: impl Fn(&Incarnation) -> bool) {
         let mut dead = Vec::new();
         let mut tasks = self.tasks.borrow_mut();
         for slot in 0..tasks.slots.len() {
-            if tasks.slots[slot].as_ref().is_some_and(|task| dies(&task.owner)) {
+            if tasks.slots[slot].as_ref().is_some_and(|task| should_drop(&task.owner)) {
                 dead.extend(tasks.slots[slot].take());
                 tasks.free.push(slot);
             }
@@ -217,11 +217,11 @@ impl Executor {
     /// wake each other, the student's location is preferred.
     pub(crate) fn captured_wake_up(&self) -> (Option<Node>, Option<String>) {
         let captured = std::mem::take(&mut *self.ready.captured());
-        let places: Vec<_> =
+        let locations: Vec<_> =
             captured.iter().map(|(node, backtrace)| (*node, location::find_location(backtrace))).collect();
-        let written =
-            |found: &&(_, Option<String>)| found.1.as_deref().is_some_and(location::is_student_location);
-        places.iter().find(written).or(places.first()).cloned().unwrap_or_default()
+        let is_student_code =
+            |wake_up: &&(_, Option<String>)| wake_up.1.as_deref().is_some_and(location::is_student_location);
+        locations.iter().find(is_student_code).or(locations.first()).cloned().unwrap_or_default()
     }
 
     /// Returns the number of tasks per node.

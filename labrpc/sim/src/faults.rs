@@ -21,8 +21,8 @@ impl Sim {
 
     /// Crashes a node, preserving exactly `records` of its unsynced records, or all of them if there are fewer.
     pub fn crash_keeping(&self, node: Node, records: u64) {
-        let how = format!(", which keeps {records} unsynced records");
-        self.crash_with(node, &how, |disk| disk.keep(records));
+        let details = format!(", which keeps {records} unsynced records");
+        self.crash_with(node, &details, |disk| disk.keep(records));
     }
 
     /// Crashes a node and erases its disk. It can start again in a new incarnation, with an empty disk.
@@ -33,11 +33,11 @@ impl Sim {
     }
 
     /// Crashes a node after calling `prepare` with its disk. Returns false if the plan skips the crash.
-    fn crash_with(&self, node: Node, how: &str, prepare: impl FnOnce(&SimDisk)) -> bool {
+    fn crash_with(&self, node: Node, details: &str, prepare: impl FnOnce(&SimDisk)) -> bool {
         let World { nodes, faults, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return false };
         if nodes.is_up(node) {
-            faults.record_fault(number, "crash", &format!("{node}{how}"));
+            faults.record_fault(number, "crash", &format!("{node}{details}"));
         }
         nodes.read(node, |state| prepare(&state.disk));
         nodes.crash(node);
@@ -66,9 +66,9 @@ impl Sim {
     }
 
     /// Counts a fault that the test injects itself, described as `verb what`. Returns false if the plan leaves it out.
-    pub fn begin_fault(&self, verb: &str, what: &str) -> bool {
+    pub fn begin_fault(&self, verb: &str, description: &str) -> bool {
         let faults = &self.world.faults;
-        faults.next_fault(None).inspect(|number| faults.record_fault(*number, verb, what)).is_some()
+        faults.next_fault(None).inspect(|number| faults.record_fault(*number, verb, description)).is_some()
     }
 
     /// Like [`exit`](Self::exit), for a crash that the test has [announced](Self::begin_fault).
@@ -106,9 +106,9 @@ impl Sim {
         let before = network.links.read(from, to, Link::clone);
         let mut after = before.clone();
         change(&mut after);
-        if let Some(what) = describe_degradation(&before, &after) {
+        if let Some(description) = describe_degradation(&before, &after) {
             let Some(number) = faults.next_fault(Some(Group::Links)) else { return };
-            faults.record_fault(number, "link", &format!("{from}→{to} {what}"));
+            faults.record_fault(number, "link", &format!("{from}→{to} {description}"));
         }
         network.links.change(from, to, |link| *link = after);
     }
@@ -130,31 +130,33 @@ impl Sim {
     /// Cuts or heals one direction of a link. Returns false if nothing changed.
     fn set_cut(&self, from: Server, to: Server, cut: bool) -> bool {
         let World { network, fault_recorder, .. } = &*self.world;
-        let changes = network.links.is_cut(from.into(), to.into()) != cut;
-        if changes {
+        let is_change = network.links.is_cut(from.into(), to.into()) != cut;
+        if is_change {
             network.links.change(from.into(), to.into(), |link| link.cut = cut);
             let event = if cut { Event::Cut { from, to } } else { Event::Heal { from, to } };
             fault_recorder.record(event, None, None);
         }
-        changes
+        is_change
     }
 
     /// Allows communication only between servers in the same group. Servers that are not in any group are isolated.
     pub fn partition(&self, servers: &[Server], groups: &[&[Server]]) {
-        let shown = |group: &&[Server]| group.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
-        let alone = servers.iter().filter(|server| !groups.iter().any(|group| group.contains(server)));
-        let groups_shown = groups.iter().map(shown).chain(alone.map(Server::to_string));
-        let what = groups_shown.collect::<Vec<_>>().join(" | ");
-        let apart = |from: &Server, to: &Server| {
+        let format_group =
+            |group: &&[Server]| group.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
+        let isolated = servers.iter().filter(|server| !groups.iter().any(|group| group.contains(server)));
+        let group_texts = groups.iter().map(format_group).chain(isolated.map(Server::to_string));
+        let description = group_texts.collect::<Vec<_>>().join(" | ");
+        let is_separated = |from: &Server, to: &Server| {
             !groups.iter().any(|group| group.contains(from) && group.contains(to))
         };
         let pairs = || servers.iter().flat_map(|from| servers.iter().map(move |to| (from, to)));
         let pairs = || pairs().filter(|(from, to)| from != to);
         let faults = &self.world.faults;
-        let number = if pairs().any(|(from, to)| apart(from, to)) { faults.next_fault(None) } else { None };
+        let number =
+            if pairs().any(|(from, to)| is_separated(from, to)) { faults.next_fault(None) } else { None };
         let mut changed = false;
         for (from, to) in pairs() {
-            if !apart(from, to) {
+            if !is_separated(from, to) {
                 // Do this even if the plan skips the partition, because healing is never skipped.
                 self.set_cut(*from, *to, false);
             } else if number.is_some() {
@@ -162,7 +164,7 @@ impl Sim {
             }
         }
         if let Some(number) = number.filter(|_| changed) {
-            faults.record_fault(number, "partition", &what);
+            faults.record_fault(number, "partition", &description);
         }
     }
 

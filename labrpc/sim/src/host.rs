@@ -62,10 +62,10 @@ impl Host for SimHost {
     }
 
     fn draw(&self, range: RangeInclusive<u64>) -> u64 {
-        let drawn = self.draws.get();
-        self.draws.set(drawn.saturating_add(1));
-        if drawn < self.equal_draws {
-            return Stream::new(self.seed, &format!("equal draw {drawn}")).draw(range);
+        let draw_count = self.draws.get();
+        self.draws.set(draw_count.saturating_add(1));
+        if draw_count < self.equal_draws {
+            return Stream::new(self.seed, &format!("equal draw {draw_count}")).draw(range);
         }
         self.random.borrow_mut().draw(range)
     }
@@ -111,13 +111,13 @@ impl tokio::world::Node for TokioNode {
         self.runtime.spawn(task);
     }
 
-    fn choose(&self, among: u32) -> u32 {
-        let last = u64::from(among.saturating_sub(1));
+    fn choose(&self, count: u32) -> u32 {
+        let last = u64::from(count.saturating_sub(1));
         u32::try_from(self.choices.borrow_mut().draw(0..=last)).unwrap_or(0)
     }
 
-    fn refuse(&self, what: Refused, at: &'static Location<'static>) {
-        let first = self.refused.take().unwrap_or((what, at));
+    fn refuse(&self, call: Refused, location: &'static Location<'static>) {
+        let first = self.refused.take().unwrap_or((call, location));
         self.refused.set(Some(first));
     }
 }

@@ -11,21 +11,21 @@ pub(crate) struct Incarnation {
     pub(crate) node: Node,
     /// Starts at 1 and increases with each restart.
     pub(crate) number: u32,
-    lives: Rc<Cell<bool>>,
+    alive: Rc<Cell<bool>>,
     /// Whether its sockets are closed when it ends, as when only the process dies. Decided when it first matters.
     pub(crate) closes_sockets: Rc<Cell<Option<bool>>>,
 }
 
 impl Incarnation {
     pub(crate) fn new(node: Node, number: u32) -> Self {
-        Incarnation { node, number, lives: Rc::new(Cell::new(true)), closes_sockets: Rc::default() }
+        Incarnation { node, number, alive: Rc::new(Cell::new(true)), closes_sockets: Rc::default() }
     }
 
     pub(crate) fn is_alive(&self) -> bool {
-        self.lives.get()
+        self.alive.get()
     }
 
     pub(crate) fn end(&self) {
-        self.lives.set(false);
+        self.alive.set(false);
     }
 }

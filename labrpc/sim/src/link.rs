@@ -63,9 +63,9 @@ impl Link {
         Link { delay_ns: ms * MS..=ms * MS, ..self }
     }
 
-    /// Returns the same link with a bandwidth of `per_s` megabits per second.
-    pub fn megabits(self, per_s: u64) -> Self {
-        Link { bytes_per_s: Some(per_s * 1_000_000 / 8), ..self }
+    /// Returns the same link with a bandwidth of `rate` megabits per second.
+    pub fn megabits(self, rate: u64) -> Self {
+        Link { bytes_per_s: Some(rate * 1_000_000 / 8), ..self }
     }
 
     /// Returns the same link, except that callers can take up to 7 s to learn of a failed call.

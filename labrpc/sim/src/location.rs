@@ -28,18 +28,19 @@ fn root() -> &'static str {
     static ROOT: LazyLock<String> = LazyLock::new(|| {
         // Cargo and `cargo labs` set this to the package directory of the test binary.
         let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
-        let running =
+        let runtime_root =
             package.iter().flat_map(|package| package.ancestors()).find(|root| root.join(CRATE_DIR).is_dir());
-        let built = concat!(env!("CARGO_MANIFEST_DIR"), "/");
-        let built = built.strip_suffix(CRATE_DIR).unwrap_or(built);
-        running.map_or_else(|| built.to_owned(), |root| format!("{}/", root.display()).replace('\\', "/"))
+        let build_root = concat!(env!("CARGO_MANIFEST_DIR"), "/");
+        let build_root = build_root.strip_suffix(CRATE_DIR).unwrap_or(build_root);
+        runtime_root
+            .map_or_else(|| build_root.to_owned(), |root| format!("{}/", root.display()).replace('\\', "/"))
     });
     &ROOT
 }
 
 /// Formats a source location as file and line.
-pub(crate) fn file_and_line(at: &Location<'_>) -> String {
-    format!("{}:{}", without_root(at.file()), at.line())
+pub(crate) fn file_and_line(location: &Location<'_>) -> String {
+    format!("{}:{}", without_root(location.file()), location.line())
 }
 
 /// Returns the path relative to the workspace root, if it is inside the workspace.
@@ -50,21 +51,21 @@ pub(crate) fn without_root(path: &str) -> &str {
 /// Returns the innermost location in the user's own code as file and line, or `None` if the backtrace contains only kit
 /// code.
 pub fn find_location(backtrace: &Backtrace) -> Option<String> {
-    let own = user_frames(backtrace);
-    let frame = own.iter().find(|frame| frame.is_student_code()).or_else(|| own.first())?;
+    let frames = user_frames(backtrace);
+    let frame = frames.iter().find(|frame| frame.is_student_code()).or_else(|| frames.first())?;
     Some(format!("{}:{}", frame.file, frame.line))
 }
 
 /// Returns the student-written functions in the backtrace or, if there are none, the innermost function in the user's
 /// own code. Removes duplicates, because a stack overflow can repeat the same function a hundred thousand times.
 pub fn find_functions(backtrace: &Backtrace) -> Vec<String> {
-    let mut own = user_frames(backtrace);
-    if own.iter().any(Frame::is_student_code) {
-        own.retain(Frame::is_student_code);
+    let mut frames = user_frames(backtrace);
+    if frames.iter().any(Frame::is_student_code) {
+        frames.retain(Frame::is_student_code);
     } else {
-        own.truncate(1);
+        frames.truncate(1);
     }
-    let names: SortedMap<String, ()> = own.into_iter().map(|frame| (frame.function, ())).collect();
+    let names: SortedMap<String, ()> = frames.into_iter().map(|frame| (frame.function, ())).collect();
     names.iter().map(|(name, ())| name.clone()).collect()
 }
 
@@ -74,8 +75,8 @@ pub fn is_user_file(file: &str) -> bool {
 }
 
 /// Returns whether this `file:line` location is in a student-written file.
-pub(crate) fn is_student_location(place: &str) -> bool {
-    let file = place.rsplit_once(':').map_or(place, |(file, _)| file);
+pub(crate) fn is_student_location(location: &str) -> bool {
+    let file = location.rsplit_once(':').map_or(location, |(file, _)| file);
     IS_STUDENT_FILE.get().is_some_and(|is_student_file| is_student_file(file))
 }
 
@@ -95,14 +96,15 @@ impl Frame {
 /// Returns the stack frames in the user's own code, innermost first.
 fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
     // The alternate format has full paths. The line after each function has its location.
-    let (text, mut function) = (format!("{backtrace:#}"), "");
+    let text = format!("{backtrace:#}");
+    let mut function = "";
     let frame = |line| {
         let line = str::trim_start(line);
-        let Some(place) = line.strip_prefix("at ") else {
+        let Some(location) = line.strip_prefix("at ") else {
             function = line.split_once(": ").map_or(line, |(_, name)| name);
             return None;
         };
-        let (file, line) = user_location(place)?;
+        let (file, line) = user_location(location)?;
         Some(Frame { function: function.to_owned(), file, line })
     };
     text.lines().filter_map(frame).collect()
@@ -114,9 +116,11 @@ fn user_location(frame: &str) -> Option<(String, String)> {
     let frame = frame.replace('\\', "/");
     // The build may have made paths relative to the workspace.
     let path = frame.strip_prefix(root()).unwrap_or(&frame);
-    let elsewhere = path.starts_with('/') || path.chars().nth(1) == Some(':');
+    let is_external = path.starts_with('/') || path.chars().nth(1) == Some(':');
     let mut parts = path.rsplitn(3, ':');
-    let (_, line, file) = (parts.next()?, parts.next()?, parts.next()?);
+    let _ = parts.next()?;
+    let line = parts.next()?;
+    let file = parts.next()?;
     let kit = KIT_DIRS.iter().any(|kit| file.starts_with(kit)) || !file.ends_with(".rs");
-    (!elsewhere && !kit).then(|| (file.to_owned(), line.to_owned()))
+    (!is_external && !kit).then(|| (file.to_owned(), line.to_owned()))
 }

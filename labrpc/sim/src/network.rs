@@ -81,14 +81,14 @@ impl Network {
 
     /// Picks a random delay for a message.
     pub(crate) fn delay(&self, range: &RangeInclusive<u64>) -> u64 {
-        let drawn = self.draw(range);
-        if self.faults.plan().prompt { *range.start() } else { drawn }
+        let delay = self.draw(range);
+        if self.faults.plan().prompt { *range.start() } else { delay }
     }
 
-    pub(crate) fn count(&self, bytes: usize, request_of: Option<(Node, &'static str)>) {
+    pub(crate) fn count(&self, bytes: usize, requester: Option<(Node, &'static str)>) {
         let mut counters = self.counters.borrow_mut();
         counters.bytes += bytes as u64;
-        if let Some(sender) = request_of {
+        if let Some(sender) = requester {
             counters.rpcs += 1;
             let mut sent = self.sent.borrow_mut();
             let sent = sent.get_or_default(sender);
@@ -114,19 +114,19 @@ pub(crate) struct SimWire {
     pub(crate) method: Option<Rc<str>>,
 }
 
-type Answer = Result<Packet<Vec<u8>>, RpcError>;
+type CallResult = Result<Packet<Vec<u8>>, RpcError>;
 
 /// Receives the reply to a call, and wakes the caller.
 #[derive(Default)]
 struct Slot {
-    answer: RefCell<Option<Answer>>,
+    result: RefCell<Option<CallResult>>,
     waker: RefCell<Option<Waker>>,
 }
 
 impl Slot {
     /// Stores the first reply. The second reply to a duplicated request is ignored.
-    fn fill(&self, answer: Answer) {
-        self.answer.borrow_mut().get_or_insert(answer);
+    fn fill(&self, result: CallResult) {
+        self.result.borrow_mut().get_or_insert(result);
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
         }
@@ -134,7 +134,7 @@ impl Slot {
 }
 
 impl Wire for SimWire {
-    fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Answer> {
+    fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, CallResult> {
         if !self.caller.is_alive() {
             return Box::pin(std::future::pending());
         }
@@ -143,8 +143,8 @@ impl Wire for SimWire {
         let method = request.body.first().copied().unwrap_or(0);
         Rc::new(Call { wire: self.clone(), slot: slot.clone(), method, was_held: Cell::new(false) })
             .send(request);
-        Box::pin(poll_fn(move |cx| match slot.answer.borrow_mut().take() {
-            Some(answer) => Poll::Ready(answer),
+        Box::pin(poll_fn(move |cx| match slot.result.borrow_mut().take() {
+            Some(result) => Poll::Ready(result),
             None => {
                 register(&slot.waker, cx);
                 Poll::Pending
@@ -164,7 +164,8 @@ struct Call {
 impl Call {
     /// Asks the test what to do with the request or the reply. Returns `None` if it is sent as usual.
     fn intercept(&self, is_reply: bool) -> Option<Handling> {
-        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(is_reply));
+        let network = &self.wire.network;
+        let (from, to) = self.sender_and_receiver(is_reply);
         let kind = MessageType { service: self.wire.service, method: self.method, is_reply };
         let message = Message { from, to, kind, answers_held: self.was_held.get() };
         let handling = network.interceptor.borrow_mut().as_mut()?(&message)?;
@@ -181,12 +182,14 @@ impl Call {
 
     /// Returns the sender and receiver of the request or of the reply.
     fn sender_and_receiver(&self, reply: bool) -> (Node, Node) {
-        let (caller, server) = (self.wire.caller.node, self.wire.to);
+        let caller = self.wire.caller.node;
+        let server = self.wire.to;
         if reply { (server, caller) } else { (caller, server) }
     }
 
     fn send(self: Rc<Self>, request: Packet<Vec<u8>>) {
-        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(false));
+        let network = &self.wire.network;
+        let (from, to) = self.sender_and_receiver(false);
         network.count(request.body.len(), Some((from, self.wire.service)));
         let Link { lose_requests, duplicate_requests, delay_ns, cut, .. } =
             network.links.read(from, to, Link::clone);
@@ -202,7 +205,8 @@ impl Call {
                     .hold(move || self.wire.network.clone().schedule(0, move || self.serve(request)));
             }
             Some(Handling::Repeat(latch)) => {
-                let (call, copy) = (self.clone(), request.clone());
+                let call = self.clone();
+                let copy = request.clone();
                 latch.hold(move || call.wire.network.clone().schedule(0, move || call.serve(copy)));
             }
         }
@@ -230,12 +234,14 @@ impl Call {
 
     /// Returns how long the link takes to transmit a message.
     fn transmission_time(&self, bytes: usize, reply: bool) -> u64 {
-        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(reply));
+        let network = &self.wire.network;
+        let (from, to) = self.sender_and_receiver(reply);
         network.links.enqueue(from, to, bytes, network.clock.now())
     }
 
     fn arrive(self: Rc<Self>, request: Packet<Vec<u8>>) {
-        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(false));
+        let network = &self.wire.network;
+        let (from, to) = self.sender_and_receiver(false);
         if network.links.is_cut(from, to) {
             return self.lose(Some(&request), false, "the link was cut while the message was in flight");
         }
@@ -247,12 +253,12 @@ impl Call {
         let Some((server, handler)) = network.nodes.handler(self.wire.to, self.wire.service) else {
             return self.lose(Some(&request), false, "the receiver is down");
         };
-        let mut unanswered = ReplyGuard(Some(self.clone()));
+        let mut guard = ReplyGuard(Some(self.clone()));
         let incarnation = server.clone();
         let serving = async move {
             let response = handler.handle(request).await;
             // A handler that passes a crash point of the disk still finishes its turn.
-            if let Some(call) = unanswered.0.take_if(|_| incarnation.is_alive()) {
+            if let Some(call) = guard.0.take_if(|_| incarnation.is_alive()) {
                 call.reply(response);
             }
         };
@@ -260,7 +266,8 @@ impl Call {
     }
 
     fn reply(self: Rc<Self>, response: Result<Packet<Vec<u8>>, ServerError>) {
-        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(true));
+        let network = &self.wire.network;
+        let (from, to) = self.sender_and_receiver(true);
         let packet = response.as_ref().ok();
         let bytes = packet.map_or(0, |packet| packet.body.len());
         network.count(bytes, None);
@@ -286,9 +293,9 @@ impl Call {
             let mut delay = network.delay(&delay_ns);
             let (per_mille, late_ns) = late_replies;
             if network.chance(per_mille) {
-                let late = network.draw(&late_ns);
+                let extra_delay = network.draw(&late_ns);
                 if network.faults.next_loss(from, to, "delay a reply") {
-                    delay += late;
+                    delay += extra_delay;
                 }
             }
             delay
@@ -317,24 +324,30 @@ impl Call {
     }
 
     fn draw_time_to_failure(&self) -> u64 {
-        let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(false));
+        let network = &self.wire.network;
+        let (from, to) = self.sender_and_receiver(false);
         let delay = network.links.read(from, to, |link| link.failure_ns.clone());
         network.draw(&delay)
     }
 
     /// Records a lost message. The caller learns later that its call failed.
-    fn lose(&self, packet: Option<&Packet<Vec<u8>>>, reply: bool, why: &str) {
+    fn lose(&self, packet: Option<&Packet<Vec<u8>>>, reply: bool, reason: &str) {
         let (from, to) = self.sender_and_receiver(reply);
         if let Some(method) = &self.wire.method {
-            let event =
-                Event::RpcLost { from, to, method: method.to_string(), is_reply: reply, why: why.to_owned() };
+            let event = Event::RpcLost {
+                from,
+                to,
+                method: method.to_string(),
+                is_reply: reply,
+                why: reason.to_owned(),
+            };
             self.wire.network.recorder.record(event, None, packet.and_then(|packet| packet.stamp));
         } else if let (Some(from), Some(to), Some(Packet { body, .. })) = (from.server(), to.server(), packet)
             && !body.is_empty()
         {
             let kind = (self.wire.describe)(body, reply);
             self.wire.network.recorder.record(
-                Event::Lost { kind, from, to, why: why.to_owned() },
+                Event::Lost { kind, from, to, why: reason.to_owned() },
                 None,
                 None,
             );

@@ -50,7 +50,8 @@ impl Nodes {
         trace: Rc<Trace>,
         recorder: Recorder,
     ) -> Rc<Self> {
-        let (clock, refused) = (trace.clock.clone(), Rc::<RefusedCall>::default());
+        let clock = trace.clock.clone();
+        let refused = Rc::<RefusedCall>::default();
         let incarnation = Incarnation::new(Node::Run, 1);
         let runtime = Runtime { clock: clock.clone(), executor: executor.clone(), incarnation };
         Rc::new(Nodes {
@@ -73,14 +74,16 @@ impl Nodes {
     /// Panics if the node is already running.
     pub(crate) fn start(self: &Rc<Self>, node: Node) -> Rc<dyn Host> {
         assert!(!self.is_up(node), "{node} is already running");
-        let former = self.states.borrow_mut().remove(&node);
-        let incarnation = Incarnation::new(node, former.as_ref().map_or(1, |old| old.incarnation.number + 1));
+        let previous = self.states.borrow_mut().remove(&node);
+        let incarnation =
+            Incarnation::new(node, previous.as_ref().map_or(1, |old| old.incarnation.number + 1));
         let traced_number =
-            former.as_ref().map_or(1, |old| old.traced_number + u32::from(old.recorder.last().is_some()));
-        let disk = former.map_or_else(|| self.new_disk(node), |old| old.disk);
+            previous.as_ref().map_or(1, |old| old.traced_number + u32::from(old.recorder.last().is_some()));
+        let disk = previous.map_or_else(|| self.new_disk(node), |old| old.disk);
         let number = incarnation.number;
         let recorder = Recorder::new(self.trace.clone(), node, traced_number);
-        let (clock, executor) = (self.clock.clone(), self.executor.clone());
+        let clock = self.clock.clone();
+        let executor = self.executor.clone();
         let runtime = Runtime { clock, executor, incarnation: incarnation.clone() };
         let state = NodeState {
             incarnation: incarnation.clone(),
@@ -141,12 +144,12 @@ impl Nodes {
 
     pub(crate) fn drop_dead_tasks(&self) {
         if self.dead_tasks.take() {
-            self.bury(|| self.executor.drop_dead_tasks());
+            self.drop_while_down(|| self.executor.drop_dead_tasks());
         }
     }
 
     /// Drops tasks as a node that is down, so that what their destructors spawn never runs.
-    pub(crate) fn bury(&self, drop_tasks: impl FnOnce()) {
+    pub(crate) fn drop_while_down(&self, drop_tasks: impl FnOnce()) {
         let incarnation = Incarnation::new(Node::Run, 0);
         incarnation.end();
         let runtime = Runtime { incarnation, ..self.test.runtime.clone() };
@@ -194,9 +197,9 @@ impl Nodes {
             return self.test.runtime.incarnation.clone();
         }
         self.read(node, |state| state.incarnation.clone()).unwrap_or_else(|| {
-            let none = Incarnation::new(node, 0);
-            none.end();
-            none
+            let dead = Incarnation::new(node, 0);
+            dead.end();
+            dead
         })
     }
 

@@ -27,8 +27,10 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
             if !CATCHING.get() {
                 return previous(info);
             }
-            let place = info.location().map_or_else(String::new, |at| format!("{}:{}", at.file(), at.line()));
-            LAST_PANIC.set(Some((panic_message(info.payload()).to_owned(), place)));
+            let location = info
+                .location()
+                .map_or_else(String::new, |location| format!("{}:{}", location.file(), location.line()));
+            LAST_PANIC.set(Some((panic_message(info.payload()).to_owned(), location)));
         }));
     });
     let outer = CATCHING.replace(true);
@@ -37,15 +39,15 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     result.map_err(|payload| match payload.downcast::<NotImplemented>() {
         Ok(stub) => CaughtPanic::NotImplemented(*stub),
         Err(payload) => {
-            let (message, place) =
+            let (message, location) =
                 LAST_PANIC.take().unwrap_or_else(|| (panic_message(&*payload).to_owned(), String::new()));
             match message.strip_suffix(STILL_BORROWED) {
                 // Blame the code that holds the borrow, not the code that failed to borrow.
-                Some(place) => CaughtPanic::Panic {
+                Some(location) => CaughtPanic::Panic {
                     message: STILL_BORROWED[2..].to_owned(),
-                    place: without_root(place).to_owned(),
+                    place: without_root(location).to_owned(),
                 },
-                None => CaughtPanic::Panic { message: with_handled(message), place },
+                None => CaughtPanic::Panic { message: with_handled(message), place: location },
             }
         }
     })

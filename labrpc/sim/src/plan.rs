@@ -94,8 +94,8 @@ pub struct Loss {
 impl Loss {
     /// Converts the loss to a [`Fault`].
     pub fn as_fault(&self) -> Fault {
-        let what = format!("{} {}→{}", self.action, self.from, self.to);
-        Fault { number: self.number, t_ns: self.t_ns, what }
+        let description = format!("{} {}→{}", self.action, self.from, self.to);
+        Fault { number: self.number, t_ns: self.t_ns, what: description }
     }
 }
 
@@ -114,7 +114,7 @@ pub(crate) struct FaultCounter {
     losses: Cell<u64>,
     /// The group of the last fault, and when it happened.
     last_group: Cell<Option<(Group, u64)>>,
-    trouble: RefCell<FaultLog>,
+    log: RefCell<FaultLog>,
 }
 
 impl FaultCounter {
@@ -125,7 +125,7 @@ impl FaultCounter {
             faults: Cell::default(),
             losses: Cell::default(),
             last_group: Cell::default(),
-            trouble: RefCell::default(),
+            log: RefCell::default(),
         }
     }
 
@@ -134,7 +134,7 @@ impl FaultCounter {
     }
 
     pub(crate) fn fault_log(&self) -> FaultLog {
-        self.trouble.borrow().clone()
+        self.log.borrow().clone()
     }
 
     /// Counts a fault. Returns its number, or `None` if the plan leaves it out.
@@ -145,45 +145,47 @@ impl FaultCounter {
         }
         self.last_group.set(group);
         let number = self.faults.get();
-        let wanted = self.plan.faults.as_ref().is_none_or(|faults| faults.contains(&number));
-        wanted.then_some(number)
+        let is_included = self.plan.faults.as_ref().is_none_or(|faults| faults.contains(&number));
+        is_included.then_some(number)
     }
 
     /// Records a fault that had an effect, as `verb what`. Further calls with the same number extend its description.
-    pub(crate) fn record_fault(&self, number: u64, verb: &str, what: &str) {
-        let faults = &mut self.trouble.borrow_mut().faults;
+    pub(crate) fn record_fault(&self, number: u64, verb: &str, description: &str) {
+        let faults = &mut self.log.borrow_mut().faults;
         match faults.last_mut().filter(|last| last.number == number) {
-            Some(last) => last.what.push_str(&format!(", {what}")),
-            None => faults.push(Fault { number, t_ns: self.clock.now(), what: format!("{verb} {what}") }),
+            Some(last) => last.what.push_str(&format!(", {description}")),
+            None => {
+                faults.push(Fault { number, t_ns: self.clock.now(), what: format!("{verb} {description}") })
+            }
         }
     }
 
     /// Counts and records a loss. Returns false if the plan skips it.
-    pub(crate) fn next_loss(&self, from: Node, to: Node, done: &'static str) -> bool {
+    pub(crate) fn next_loss(&self, from: Node, to: Node, action: &'static str) -> bool {
         let number = self.losses.get() + 1;
         self.losses.set(number);
-        let wanted = self.plan.losses.as_ref().is_none_or(|losses| losses.contains(&number));
-        if wanted {
-            let loss = Loss { number, t_ns: self.clock.now(), from, to, action: done };
-            self.trouble.borrow_mut().losses.push(loss);
+        let is_included = self.plan.losses.as_ref().is_none_or(|losses| losses.contains(&number));
+        if is_included {
+            let loss = Loss { number, t_ns: self.clock.now(), from, to, action };
+            self.log.borrow_mut().losses.push(loss);
         }
-        wanted
+        is_included
     }
 
     /// Records that a client is starting. Returns false if the plan skips it.
     pub(crate) fn next_client(&self, number: u32) -> bool {
-        let wanted = !self.plan.idle_clients.contains(&number);
-        if wanted {
-            self.trouble.borrow_mut().clients.insert(number);
+        let is_included = !self.plan.idle_clients.contains(&number);
+        if is_included {
+            self.log.borrow_mut().clients.insert(number);
         }
-        wanted
+        is_included
     }
 }
 
 /// Briefly describes how a link was degraded, or returns `None` if it was not.
 pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String> {
-    let mut words = Vec::new();
-    let mut note = |worse: bool, what: String| worse.then(|| words.push(what));
+    let mut changes = Vec::new();
+    let mut note = |is_worse: bool, description: String| is_worse.then(|| changes.push(description));
     let ms = |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
     note(after.cut && !before.cut, "cut".to_owned());
     note(
@@ -204,5 +206,5 @@ pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String
         after.failure_ns.end() > before.failure_ns.end(),
         format!("reports failures after {}", ms(&after.failure_ns)),
     );
-    (!words.is_empty()).then(|| words.join(", "))
+    (!changes.is_empty()).then(|| changes.join(", "))
 }

@@ -35,8 +35,9 @@ pub(crate) fn start_capture(recorder: Option<Recorder>) {
 
 /// Ends a line that was left incomplete in this turn.
 pub(crate) fn end_line() {
-    let is_open =
-        || PRINTER.with_borrow(|printer| printer.as_ref().is_some_and(|one| !one.unfinished.is_empty()));
+    let is_open = || {
+        PRINTER.with_borrow(|printer| printer.as_ref().is_some_and(|printer| !printer.unfinished.is_empty()))
+    };
     if is_open() {
         capture(format_args!("\n"));
     }
@@ -44,8 +45,8 @@ pub(crate) fn end_line() {
 
 /// Captures printed text if this thread is running a simulation.
 fn capture(text: Arguments<'_>) -> bool {
-    let wanted = |printer: &Printer| printer.recorder.is_some() && printer.lines <= MAX_LINES;
-    match PRINTER.with_borrow(|printer| printer.as_ref().map(wanted)) {
+    let is_recording = |printer: &Printer| printer.recorder.is_some() && printer.lines <= MAX_LINES;
+    match PRINTER.with_borrow(|printer| printer.as_ref().map(is_recording)) {
         None => return false,
         // Skip formatting, which is the most expensive step.
         Some(false) => return true,
@@ -56,8 +57,8 @@ fn capture(text: Arguments<'_>) -> bool {
     PRINTER.with_borrow_mut(|printer| {
         let Some(printer) = printer else { return false };
         for part in text.split_inclusive('\n') {
-            let room = MAX_LINE_CHARS.saturating_sub(printer.unfinished.chars().count());
-            printer.unfinished.extend(part.trim_end_matches('\n').chars().take(room));
+            let capacity = MAX_LINE_CHARS.saturating_sub(printer.unfinished.chars().count());
+            printer.unfinished.extend(part.trim_end_matches('\n').chars().take(capacity));
             if part.ends_with('\n') {
                 let line = std::mem::take(&mut printer.unfinished);
                 printer.record(line);
@@ -78,8 +79,8 @@ impl Printer {
             _ => return,
         };
         if let Some(recorder) = &self.recorder {
-            let by = turn::current_node().unwrap_or(Node::Run);
-            recorder.record(Event::Printed { by, line }, None, None);
+            let node = turn::current_node().unwrap_or(Node::Run);
+            recorder.record(Event::Printed { by: node, line }, None, None);
         }
     }
 }

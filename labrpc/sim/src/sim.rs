@@ -162,7 +162,8 @@ impl Sim {
     /// Like [`wire`](Self::wire), for calls of one method. Losses are recorded with its name and their cause.
     pub fn wire_for_method(&self, from: Node, to: Node, service: &'static str, method: &str) -> Rc<dyn Wire> {
         let World { nodes, network, .. } = &*self.world;
-        let (caller, method) = (nodes.incarnation(from), Some(method.into()));
+        let caller = nodes.incarnation(from);
+        let method = Some(method.into());
         Rc::new(SimWire { network: network.clone(), caller, to, service, describe: |_, _| None, method })
     }
 

@@ -104,7 +104,8 @@ impl Connection {
     fn deliver(self: &Rc<Self>, side: usize) {
         let Connection { network, ends, directions } = &**self;
         let direction = &directions[side];
-        let (from, to) = (ends[side].node, ends[1 - side].node);
+        let from = ends[side].node;
+        let to = ends[1 - side].node;
         if direction.retries.get() > 0 && ends[side].closes_sockets.get() == Some(false) {
             return;
         }
@@ -137,7 +138,8 @@ impl Connection {
                 _ => {}
             }
         }
-        let (mut in_flight, now) = (direction.in_flight.borrow_mut(), network.clock.now());
+        let mut in_flight = direction.in_flight.borrow_mut();
+        let now = network.clock.now();
         while let Some(segment) = in_flight.front() {
             if segment.arrival_ns > now {
                 self.deliver_after(side, segment.arrival_ns - now);

@@ -19,12 +19,13 @@ pub fn run_standalone<T>(code: impl FnOnce() -> T) -> Result<T, Abort> {
     let result = panics::catch(code);
     labrpc_interpose::forbid_blocking(false);
     turn::end();
-    let (node, t_ns) = (Node::Run, 0);
-    if let Some((what, backtrace)) = labrpc_interpose::take_misuse() {
+    let node = Node::Run;
+    let t_ns = 0;
+    if let Some((misuse, backtrace)) = labrpc_interpose::take_misuse() {
         return Err(Abort::Misused {
             node,
             t_ns,
-            what: Misuse::Thread(what),
+            what: Misuse::Thread(misuse),
             place: find_location(&backtrace),
         });
     }

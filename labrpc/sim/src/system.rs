@@ -71,16 +71,16 @@ impl SimulatedSystem {
             self.wait(timeout_ns).await;
             timeout_ns *= 2;
         }
-        let own = match caller.node {
+        let local_address = match caller.node {
             Node::Server(server) => SocketAddr::from(([10, 0, 0, server.0], 50_000)),
             Node::Client(number) => SocketAddr::from(([10, 1, (number >> 8) as u8, number as u8], 50_000)),
             _ => SocketAddr::from(([10, 2, 0, 1], 50_000)),
         };
         let refused = || io::Error::from(ErrorKind::ConnectionRefused);
         let (server, backlog) = listener().ok_or_else(refused)?;
-        let [near, far] = sockets::pair(network.clone(), [caller, server]);
-        backlog.send((Box::new(far), own)).map_err(|_| refused())?;
-        Ok((Box::new(near), own))
+        let [client_socket, server_socket] = sockets::pair(network.clone(), [caller, server]);
+        backlog.send((Box::new(server_socket), local_address)).map_err(|_| refused())?;
+        Ok((Box::new(client_socket), local_address))
     }
 }
 

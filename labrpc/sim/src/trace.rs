@@ -102,7 +102,7 @@ impl Sink for Trace {
 #[derive(Default)]
 pub(crate) struct Clocks {
     latest: SortedMap<Node, SortedMap<Node, u64>>,
-    of: SortedMap<Node, SortedMap<Stamp, SortedMap<Node, u64>>>,
+    by_stamp: SortedMap<Node, SortedMap<Stamp, SortedMap<Node, u64>>>,
 }
 
 impl Clocks {
@@ -111,16 +111,16 @@ impl Clocks {
         let mut clock = self.latest.remove(&at.node).unwrap_or_default();
         *clock.get_or_insert_with(at.node, || 0) += 1;
         for (node, count) in cause
-            .and_then(|cause| self.of.get(&cause.node)?.get(&cause))
+            .and_then(|cause| self.by_stamp.get(&cause.node)?.get(&cause))
             .into_iter()
             .flat_map(SortedMap::iter)
         {
-            let own = clock.get_or_insert_with(*node, || 0);
-            *own = (*own).max(*count);
+            let entry = clock.get_or_insert_with(*node, || 0);
+            *entry = (*entry).max(*count);
         }
-        self.of.get_or_default(at.node).insert(at, clock.clone());
-        let written = clock.iter().map(|(node, count)| (*node, *count)).collect();
+        self.by_stamp.get_or_default(at.node).insert(at, clock.clone());
+        let entries = clock.iter().map(|(node, count)| (*node, *count)).collect();
         self.latest.insert(at.node, clock);
-        written
+        entries
     }
 }

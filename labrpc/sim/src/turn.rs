@@ -24,11 +24,11 @@ pub fn report_progress() {
     count(2);
 }
 
-fn count(more: u64) {
+fn count(increment: u64) {
     COUNTER.with_borrow(|counter| {
         if let Some(counter) = counter {
             // Only this thread writes to the counter.
-            counter.store(counter.load(Ordering::Relaxed) + more, Ordering::Relaxed);
+            counter.store(counter.load(Ordering::Relaxed) + increment, Ordering::Relaxed);
         }
     });
 }
@@ -59,7 +59,7 @@ pub(crate) fn end() {
 
 /// Assigns the rest of this turn to another node. Returns the previous node, or `None` if there is no turn.
 pub(crate) fn switch_node(node: Node) -> Option<Node> {
-    let (former, ns) = TURN.get()?;
+    let (previous, ns) = TURN.get()?;
     TURN.set(Some((node, ns)));
-    Some(former)
+    Some(previous)
 }

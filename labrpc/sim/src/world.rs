@@ -73,7 +73,8 @@ type MisuseReport = (Node, Misuse, Option<String>);
 impl World {
     pub(crate) fn new(seed: u64, options: Options) -> World {
         let Options { record, clocks, limit, equal_draws, plan } = options;
-        let (clock, executor) = (Rc::<Clock>::default(), Rc::<Executor>::default());
+        let clock = Rc::<Clock>::default();
+        let executor = Rc::<Executor>::default();
         let trace = Rc::new(Trace::new(clock.clone(), record, clocks));
         let fault_recorder = Recorder::new(trace.clone(), Node::Net, 1);
         let nodes = Nodes::new(seed, equal_draws, executor.clone(), trace.clone(), fault_recorder.clone());
@@ -97,16 +98,17 @@ impl World {
     /// Runs `main` as the test's task, together with the nodes, until the run ends.
     pub(crate) fn run(&self, main: LocalBoxFuture<'static, ()>) -> Outcome {
         let done = Rc::new(Cell::new(false));
-        let at_end = done.clone();
+        let done_flag = done.clone();
         self.nodes.test.runtime.spawn(Box::pin(async move {
             main.await;
-            at_end.set(true);
+            done_flag.set(true);
         }));
-        let (mut polls, mut next) = (0, None);
+        let mut polls = 0;
+        let mut next = None;
         // A task is found at the end of one call and polled at the start of the next, so that it gets the whole budget.
         tokio::world::with_budgets(|| {
-            if let Some(ended) = next.take().and_then(|running| self.run_task(running, &done, &mut polls)) {
-                return Some(ended);
+            if let Some(outcome) = next.take().and_then(|running| self.run_task(running, &done, &mut polls)) {
+                return Some(outcome);
             }
             self.next_task(&mut polls).map(|running| next = Some(running)).err()
         })
@@ -156,7 +158,7 @@ impl World {
         let outer = tokio::world::enter(Some(self.nodes.tokio(owner)));
         turn::begin(owner, self.clock.now());
         labrpc_interpose::forbid_blocking(owner != Node::Run);
-        let polled = panics::catch(|| running.future.as_mut().poll(&mut cx));
+        let result = panics::catch(|| running.future.as_mut().poll(&mut cx));
         // The test may have assigned its turn to another node, whose code then panicked.
         let node = turn::current_node().unwrap_or(owner);
         labrpc_interpose::forbid_blocking(false);
@@ -164,15 +166,15 @@ impl World {
         turn::end();
         tokio::world::enter(outer);
         let t_ns = self.clock.now();
-        if let Some((node, what, place)) = self.misused.take().or_else(|| self.misuse_by(node)) {
-            return Some(Abort::Misused { node, t_ns, what, place });
+        if let Some((node, misuse, location)) = self.misused.take().or_else(|| self.misuse_by(node)) {
+            return Some(Abort::Misused { node, t_ns, what: misuse, place: location });
         }
-        match polled {
+        match result {
             Ok(Poll::Pending) => self.executor.put_back(running),
             Ok(Poll::Ready(())) => self.executor.remove(running),
             Err(CaughtPanic::NotImplemented(stub)) => return Some(Abort::NotImplemented(stub)),
-            Err(CaughtPanic::Panic { message, place }) => {
-                return Some(Abort::Panic { node, t_ns, message, place });
+            Err(CaughtPanic::Panic { message, place: location }) => {
+                return Some(Abort::Panic { node, t_ns, message, place: location });
             }
         }
         None
@@ -180,34 +182,34 @@ impl World {
 
     /// Runs `code` on behalf of `node`, within another node's turn.
     pub(crate) fn run_as<T>(&self, node: Node, code: impl FnOnce() -> T) -> T {
-        let Some(former) = turn::switch_node(node) else { return code() };
+        let Some(previous) = turn::switch_node(node) else { return code() };
         let outer = tokio::world::enter(Some(self.nodes.tokio(node)));
         labrpc_interpose::forbid_blocking(true);
         let result = code();
-        labrpc_interpose::forbid_blocking(former != Node::Run);
+        labrpc_interpose::forbid_blocking(previous != Node::Run);
         printed::end_line();
         tokio::world::enter(outer);
         if let Some(misused) = self.misuse_by(node) {
             let first = self.misused.take().unwrap_or(misused);
             self.misused.set(Some(first));
         }
-        turn::switch_node(former);
+        turn::switch_node(previous);
         result
     }
 
     /// Returns the misuse by the code that ran last, if any, and attributes it to `node`.
     fn misuse_by(&self, node: Node) -> Option<MisuseReport> {
         let refused: &RefusedCall = &self.nodes.refused;
-        if let Some((what, at)) = refused.take() {
-            return Some((node, Misuse::Tokio(what), Some(file_and_line(at))));
+        if let Some((misuse, call_site)) = refused.take() {
+            return Some((node, Misuse::Tokio(misuse), Some(file_and_line(call_site))));
         }
-        let (what, backtrace) = labrpc_interpose::take_misuse()?;
-        Some((node, Misuse::Thread(what), find_location(&backtrace)))
+        let (misuse, backtrace) = labrpc_interpose::take_misuse()?;
+        Some((node, Misuse::Thread(misuse), find_location(&backtrace)))
     }
 
     /// Breaks the reference cycles between tasks, handlers and the network.
     pub(crate) fn tear_down(&self) {
-        self.nodes.bury(|| {
+        self.nodes.drop_while_down(|| {
             self.executor.drop_all_tasks();
             self.nodes.clear();
         });
@@ -239,12 +241,12 @@ impl World {
     }
 
     fn livelock(&self) -> Abort {
-        let (node, place) = self.executor.captured_wake_up();
-        let whose = node.map_or_else(|| "tasks".to_owned(), |node| format!("tasks of {node}"));
-        let place = place.map_or_else(String::new, |place| format!(", at {place}"));
+        let (node, location) = self.executor.captured_wake_up();
+        let subject = node.map_or_else(|| "tasks".to_owned(), |node| format!("tasks of {node}"));
+        let location = location.map_or_else(String::new, |location| format!(", at {location}"));
         Abort::Livelock(format!(
-            "At {} {whose} were woken {MAX_POLLS_PER_INSTANT} times even though no time passed: some code is \
-             polling in a loop instead of waiting for a message or a timer{place}.",
+            "At {} {subject} were woken {MAX_POLLS_PER_INSTANT} times even though no time passed: some code is \
+             polling in a loop instead of waiting for a message or a timer{location}.",
             self.seconds()
         ))
     }

@@ -58,13 +58,18 @@ pub enum OpenError {
 }
 
 /// Adds the failed operation to an I/O error: `.map_err(while_trying_to("read", path))`.
-fn while_trying_to<'a>(doing: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> OpenError + use<'a> {
-    move |why| OpenError::Io { doing, path: path.to_owned(), why }
+fn while_trying_to<'a>(
+    operation: &'static str,
+    path: &'a Path,
+) -> impl FnOnce(io::Error) -> OpenError + use<'a> {
+    move |error| OpenError::Io { doing: operation, path: path.to_owned(), why: error }
 }
 
 /// A node's disk outside a simulation. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct FileDisk(Rc<Inner>);
+pub struct FileDisk {
+    inner: Rc<Inner>,
+}
 
 #[derive(Debug)]
 struct Inner {
@@ -111,21 +116,23 @@ impl FileDisk {
         }
         let lock = acquire_lock(&folder)?;
         let counter = folder.join("incarnation");
-        let before = read_counter(&counter)?;
-        let state = open_journal(&folder, before.is_some())?;
-        if before.is_none() && state.last > 0 {
-            let what = "it does not exist, but the journal is not empty".to_owned();
-            return Err(OpenError::Damaged { file: counter, offset: 0, what });
+        let previous = read_counter(&counter)?;
+        let state = open_journal(&folder, previous.is_some())?;
+        if previous.is_none() && state.last > 0 {
+            let problem = "it does not exist, but the journal is not empty".to_owned();
+            return Err(OpenError::Damaged { file: counter, offset: 0, what: problem });
         }
-        let incarnation = before.unwrap_or(0) + 1;
+        let incarnation = previous.unwrap_or(0) + 1;
         replace(&folder, "incarnation", &[format!("{incarnation}\n").as_bytes()])
             .map_err(while_trying_to("write", &counter))?;
-        Ok(FileDisk(Rc::new(Inner { folder, incarnation, state: RefCell::new(state), _lock: lock })))
+        Ok(FileDisk {
+            inner: Rc::new(Inner { folder, incarnation, state: RefCell::new(state), _lock: lock }),
+        })
     }
 
     /// Returns the node's current incarnation: 1 on the first start, incremented on every restart.
     pub fn incarnation(&self) -> u32 {
-        self.0.incarnation
+        self.inner.incarnation
     }
 }
 
@@ -137,7 +144,7 @@ fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(OpenError::Locked(folder.to_owned())),
-        Err(fs4::TryLockError::Error(why)) => Err(OpenError::Io { doing: "lock", path, why }),
+        Err(fs4::TryLockError::Error(error)) => Err(OpenError::Io { doing: "lock", path, why: error }),
     }
 }
 
@@ -150,8 +157,8 @@ fn read_counter(path: &Path) -> Result<Option<u32>, OpenError> {
     match text.trim_end().parse() {
         Ok(number) if number > 0 && number < u32::MAX => Ok(Some(number)),
         _ => {
-            let what = format!("`{}` is not a valid incarnation number", text.trim_end());
-            Err(OpenError::Damaged { file: path.to_owned(), offset: 0, what })
+            let problem = format!("`{}` is not a valid incarnation number", text.trim_end());
+            Err(OpenError::Damaged { file: path.to_owned(), offset: 0, what: problem })
         }
     }
 }
@@ -159,7 +166,7 @@ fn read_counter(path: &Path) -> Result<Option<u32>, OpenError> {
 /// Opens the journal, or creates an empty one. Truncates a torn tail, and makes the rest durable.
 fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
     let path = folder.join("journal");
-    let damaged = |offset, what| OpenError::Damaged { file: path.clone(), offset, what };
+    let damaged = |offset, problem| OpenError::Damaged { file: path.clone(), offset, what: problem };
     if !path.exists() {
         if must_exist {
             return Err(damaged(0, "it does not exist, but the server has run before".to_owned()));
@@ -167,19 +174,19 @@ fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
         replace(folder, "journal", &[&journal::encode_header(1)]).map_err(while_trying_to("write", &path))?;
     }
     let bytes = fs::read(&path).map_err(while_trying_to("read", &path))?;
-    let scan = journal::scan(&bytes).map_err(|Damage { offset, what }| damaged(offset, what))?;
+    let scan = journal::scan(&bytes).map_err(|Damage { offset, problem }| damaged(offset, problem))?;
     let file = append(&path).map_err(while_trying_to("open", &path))?;
     if scan.end < bytes.len() as u64 {
         // Windows cannot truncate a file that was opened for appending.
-        let cut = OpenOptions::new().write(true).open(&path).and_then(|file| file.set_len(scan.end));
-        cut.map_err(while_trying_to("truncate", &path))?;
+        let truncated = OpenOptions::new().write(true).open(&path).and_then(|file| file.set_len(scan.end));
+        truncated.map_err(while_trying_to("truncate", &path))?;
     }
     file.sync_all().map_err(while_trying_to("sync", &path))?;
-    let last = scan.first - 1 + scan.places.len() as u64;
+    let last = scan.first - 1 + scan.positions.len() as u64;
     Ok(State {
         file: Arc::new(file),
-        size: scan.places.iter().map(|place| u64::from(place.length)).sum(),
-        positions: scan.places.into(),
+        size: scan.positions.iter().map(|position| u64::from(position.length)).sum(),
+        positions: scan.positions.into(),
         last,
         durable: last,
         end: scan.end,
@@ -227,29 +234,31 @@ impl State {
     }
 
     fn failure(&self) -> io::Result<()> {
-        self.failed.as_ref().map_or(Ok(()), |(kind, why)| Err(io::Error::new(*kind, why.clone())))
+        self.failed.as_ref().map_or(Ok(()), |(kind, message)| Err(io::Error::new(*kind, message.clone())))
     }
 
     /// Drops old records, if that is due, by rewriting the journal without them.
     fn compact(&mut self, folder: &Path) -> io::Result<()> {
-        let Some((below, _)) = self.forget.take_if(|(_, once)| *once <= self.durable) else { return Ok(()) };
-        let dropped = self.positions.partition_point(|place| place.number < below);
+        let Some((below, _)) = self.forget.take_if(|(_, durable_at)| *durable_at <= self.durable) else {
+            return Ok(());
+        };
+        let dropped = self.positions.partition_point(|position| position.number < below);
         if dropped == 0 {
             return Ok(());
         }
-        let from = self.positions.get(dropped).map_or(self.end, |place| place.offset);
+        let from = self.positions.get(dropped).map_or(self.end, |position| position.offset);
         let mut file = self.file.as_ref();
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(from))?;
         file.read_to_end(&mut rest)?;
-        let first = self.positions.get(dropped).map_or(self.last + 1, |place| place.number);
+        let first = self.positions.get(dropped).map_or(self.last + 1, |position| position.number);
         replace(folder, "journal", &[&journal::encode_header(first), &rest])?;
         self.file = Arc::new(append(&folder.join("journal"))?);
-        for place in self.positions.drain(..dropped) {
-            self.size -= u64::from(place.length);
+        for position in self.positions.drain(..dropped) {
+            self.size -= u64::from(position.length);
         }
         let shift = from - journal::HEADER_BYTES as u64;
-        self.positions.iter_mut().for_each(|place| place.offset -= shift);
+        self.positions.iter_mut().for_each(|position| position.offset -= shift);
         self.end -= shift;
         // `replace` has synced the whole file.
         self.durable = self.last;
@@ -259,7 +268,7 @@ impl State {
 
 impl Disk for FileDisk {
     fn write(&self, record: &[u8]) -> u64 {
-        let state = &mut *self.0.state.borrow_mut();
+        let state = &mut *self.inner.state.borrow_mut();
         state.last += 1;
         if state.failed.is_none()
             && let Err(error) = state.append(record)
@@ -271,8 +280,8 @@ impl Disk for FileDisk {
 
     /// Requires a tokio runtime, because it runs on a blocking thread.
     fn sync(&self) -> LocalBoxFuture<'static, io::Result<()>> {
-        let inner = self.0.clone();
-        let (upto, file) = {
+        let inner = self.inner.clone();
+        let (up_to, file) = {
             let state = inner.state.borrow();
             (state.last, state.file.clone())
         };
@@ -280,12 +289,12 @@ impl Disk for FileDisk {
             inner.state.borrow().failure()?;
             let synced = tokio::task::spawn_blocking(move || file.sync_data()).await;
             let state = &mut *inner.state.borrow_mut();
-            let done = synced.unwrap_or_else(|ended| Err(io::Error::other(ended)));
-            let done = done.and_then(|()| {
-                state.durable = state.durable.max(upto);
+            let result = synced.unwrap_or_else(|error| Err(io::Error::other(error)));
+            let result = result.and_then(|()| {
+                state.durable = state.durable.max(up_to);
                 state.compact(&inner.folder)
             });
-            if let Err(error) = &done {
+            if let Err(error) = &result {
                 state.fail(error);
             }
             // A write may have failed in the meantime.
@@ -294,23 +303,23 @@ impl Disk for FileDisk {
     }
 
     fn read(&self) -> io::Result<Vec<(u64, Vec<u8>)>> {
-        let state = self.0.state.borrow();
+        let state = self.inner.state.borrow();
         state.failure()?;
-        let bytes = fs::read(self.0.folder.join("journal"))?;
-        let record = |place: &RecordPosition| {
-            let begin = place.offset as usize + journal::FRAME_HEADER_BYTES;
-            let record = bytes.get(begin..begin + place.length as usize);
-            Ok((place.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
+        let bytes = fs::read(self.inner.folder.join("journal"))?;
+        let record = |position: &RecordPosition| {
+            let start = position.offset as usize + journal::FRAME_HEADER_BYTES;
+            let record = bytes.get(start..start + position.length as usize);
+            Ok((position.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
         };
         state.positions.iter().map(record).collect()
     }
 
     fn forget_before(&self, number: u64) {
-        let mut state = self.0.state.borrow_mut();
+        let mut state = self.inner.state.borrow_mut();
         state.forget = Some((number, state.last));
     }
 
     fn size(&self) -> u64 {
-        self.0.state.borrow().size
+        self.inner.state.borrow().size
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct RecordPosition {
 pub(super) struct Scan {
     /// The number of the first record, or of the next one if there is none.
     pub(super) first: u64,
-    pub(super) places: Vec<RecordPosition>,
+    pub(super) positions: Vec<RecordPosition>,
     /// The end of the last complete record.
     pub(super) end: u64,
 }
@@ -41,7 +41,7 @@ pub(super) struct Scan {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Damage {
     pub(super) offset: u64,
-    pub(super) what: String,
+    pub(super) problem: String,
 }
 
 /// Returns the header of a file whose first record has this number.
@@ -60,37 +60,43 @@ pub(super) fn encode_header(first: u64) -> [u8; HEADER_BYTES] {
 /// Panics if the record is 4 GiB or larger.
 pub(super) fn encode_frame(number: u64, durable: u64, record: &[u8], out: &mut Vec<u8>) {
     let length = u32::try_from(record.len()).expect("a record is smaller than 4 GiB");
-    let begin = out.len();
+    let start = out.len();
     out.extend_from_slice(&length.to_le_bytes());
     out.extend_from_slice(&number.to_le_bytes());
     out.extend_from_slice(&durable.to_le_bytes());
-    let checksum = checksum(&out[begin..], record);
+    let checksum = checksum(&out[start..], record);
     out.extend_from_slice(&checksum.to_le_bytes());
     out.extend_from_slice(record);
 }
 
-fn checksum(front: &[u8], record: &[u8]) -> u64 {
+fn checksum(header: &[u8], record: &[u8]) -> u64 {
     let mut hash = Xxh3::new();
-    hash.write(front);
+    hash.write(header);
     hash.write(record);
     hash.digest()
 }
 
-fn read_u64(bytes: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_le_bytes(bytes.get(at..at + 8)?.try_into().ok()?))
+fn read_u64(bytes: &[u8], offset: usize) -> Option<u64> {
+    Some(u64::from_le_bytes(bytes.get(offset..offset + 8)?.try_into().ok()?))
 }
 
-/// Returns the frame at `at` if it is complete: its number, the durable number that it contains, and its record's
+/// Returns the frame at `offset` if it is complete: its number, the durable number that it contains, and its record's
 /// length.
-fn complete_frame(bytes: &[u8], at: usize, plausible: impl Fn(u64, u64) -> bool) -> Option<(u64, u64, u32)> {
-    let bytes = bytes.get(at..)?;
+fn complete_frame(
+    bytes: &[u8],
+    offset: usize,
+    is_plausible: impl Fn(u64, u64) -> bool,
+) -> Option<(u64, u64, u32)> {
+    let bytes = bytes.get(offset..)?;
     let length = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?);
-    let (number, durable, sum) = (read_u64(bytes, 4)?, read_u64(bytes, 12)?, read_u64(bytes, 20)?);
-    if !plausible(number, durable) {
+    let number = read_u64(bytes, 4)?;
+    let durable = read_u64(bytes, 12)?;
+    let expected_checksum = read_u64(bytes, 20)?;
+    if !is_plausible(number, durable) {
         return None;
     }
     let record = bytes.get(FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + length as usize)?;
-    (checksum(&bytes[..20], record) == sum).then_some((number, durable, length))
+    (checksum(&bytes[..20], record) == expected_checksum).then_some((number, durable, length))
 }
 
 /// Finds the records in a file, stopping at a torn tail if a crash left one.
@@ -99,26 +105,28 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
     let first = read_u64(bytes, 8)
         .filter(|first| *first > 0 && bytes.get(..HEADER_BYTES) == Some(&encode_header(*first)));
     let Some(first) = first else {
-        return Err(Damage { offset: 0, what: "its header is damaged".to_owned() });
+        return Err(Damage { offset: 0, problem: "its header is damaged".to_owned() });
     };
-    let mut found = Scan { first, places: Vec::new(), end: HEADER_BYTES as u64 };
-    let (mut at, mut next) = (HEADER_BYTES, first);
-    while let Some((number, _, length)) = complete_frame(bytes, at, |number, _| number == next) {
-        found.places.push(RecordPosition { number, offset: at as u64, length });
-        at += FRAME_HEADER_BYTES + length as usize;
+    let mut scan = Scan { first, positions: Vec::new(), end: HEADER_BYTES as u64 };
+    let mut offset = HEADER_BYTES;
+    let mut next = first;
+    while let Some((number, _, length)) = complete_frame(bytes, offset, |number, _| number == next) {
+        scan.positions.push(RecordPosition { number, offset: offset as u64, length });
+        offset += FRAME_HEADER_BYTES + length as usize;
         next += 1;
     }
-    found.end = at as u64;
+    scan.end = offset as u64;
     // Later frames may be complete, because a disk can reorder writes. This counts as damage only if one of them shows
     // that `next` was durable.
-    let rest = (bytes.len() - at) as u64;
-    let says_so = |number: u64, durable: u64| next < number && number <= next + rest && next <= durable;
-    let later = (at + 1..bytes.len()).find_map(|later| complete_frame(bytes, later, says_so));
+    let rest = (bytes.len() - offset) as u64;
+    let proves_durability =
+        |number: u64, durable: u64| next < number && number <= next + rest && next <= durable;
+    let later = (offset + 1..bytes.len()).find_map(|later| complete_frame(bytes, later, proves_durability));
     match later {
-        None => Ok(found),
+        None => Ok(scan),
         Some((later, ..)) => Err(Damage {
-            offset: at as u64,
-            what: format!(
+            offset: offset as u64,
+            problem: format!(
                 "record {next} is damaged, even though it was durable when record {later} was written"
             ),
         }),

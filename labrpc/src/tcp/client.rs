@@ -41,7 +41,10 @@ pub struct Unreachable {
 }
 
 /// A connection to one server. Clones share it.
-pub struct Connection<Req, Resp>(Rc<Shared<Resp>>, PhantomData<fn(Req)>);
+pub struct Connection<Req, Resp> {
+    shared: Rc<Shared<Resp>>,
+    request: PhantomData<fn(Req)>,
+}
 
 /// The state shared by all clones of a connection.
 struct Shared<Resp> {
@@ -64,7 +67,7 @@ enum State<Resp> {
     /// Calls before `until` fail immediately.
     Backoff {
         until: Instant,
-        because: Unreachable,
+        cause: Unreachable,
     },
 }
 
@@ -72,9 +75,9 @@ enum State<Resp> {
 struct Socket<Resp> {
     calls: Rc<Exchange<Packet<Resp>>>,
     dispatch: JoinHandle<()>,
-    opened: Instant,
+    opened_at: Instant,
     /// Number of replies received.
-    answers: Cell<u64>,
+    replies: Cell<u64>,
 }
 
 impl<Resp> Drop for Socket<Resp> {
@@ -90,15 +93,15 @@ struct PendingCall<'a, Resp> {
     shared: &'a Shared<Resp>,
     socket: Rc<Socket<Resp>>,
     /// The socket's number of replies when the call was sent.
-    answers: u64,
-    sent: Instant,
+    replies: u64,
+    sent_at: Instant,
 }
 
 impl<Resp> PendingCall<'_, Resp> {
     /// TCP takes minutes to notice that a peer is gone or has restarted, or to resume after a long partition. If no reply
     /// at all has arrived while this call was waiting, later calls use a new socket. Calls in flight keep the old one.
     fn abandon_socket_if_silent(&self) {
-        if self.socket.answers.get() == self.answers && !self.socket.dispatch.is_finished() {
+        if self.socket.replies.get() == self.replies && !self.socket.dispatch.is_finished() {
             self.shared.abandon_socket(&self.socket);
         }
     }
@@ -107,7 +110,7 @@ impl<Resp> PendingCall<'_, Resp> {
 impl<Resp> Drop for PendingCall<'_, Resp> {
     fn drop(&mut self) {
         // A caller with a shorter timeout of its own never reaches the connection's.
-        if self.sent.elapsed() >= MAX_SILENCE {
+        if self.sent_at.elapsed() >= MAX_SILENCE {
             self.abandon_socket_if_silent();
         }
     }
@@ -115,7 +118,7 @@ impl<Resp> Drop for PendingCall<'_, Resp> {
 
 impl<Req, Resp> Clone for Connection<Req, Resp> {
     fn clone(&self) -> Self {
-        Connection(self.0.clone(), PhantomData)
+        Connection { shared: self.shared.clone(), request: PhantomData }
     }
 }
 
@@ -135,7 +138,7 @@ impl<Req, Resp> Connection<Req, Resp> {
             state: RefCell::new(State::Idle),
             failures: Cell::new(0),
         };
-        Connection(Rc::new(shared), PhantomData)
+        Connection { shared: Rc::new(shared), request: PhantomData }
     }
 }
 
@@ -162,23 +165,23 @@ where
     /// Sends anything that deserializes as a `Packet<Req>`, such as a packet that borrows its body.
     pub(crate) async fn send(&self, request: &impl Serialize) -> Result<Packet<Resp>, RpcError> {
         let mut pending = None;
-        let calling = async {
-            let live = self.socket().await.map_err(|why| RpcError::Send(Box::new(why)))?;
+        let call_future = async {
+            let socket = self.socket().await.map_err(|error| RpcError::Send(Box::new(error)))?;
             let call = PendingCall {
-                shared: &self.0,
-                answers: live.answers.get(),
-                socket: live,
-                sent: Instant::now(),
+                shared: &self.shared,
+                replies: socket.replies.get(),
+                socket,
+                sent_at: Instant::now(),
             };
             let call = pending.insert(call);
             let result = call.socket.calls.call(request).await;
             if let Ok(_) | Err(RpcError::Server(_)) = &result {
-                call.socket.answers.set(call.socket.answers.get() + 1);
-                self.0.failures.set(0);
+                call.socket.replies.set(call.socket.replies.get() + 1);
+                self.shared.failures.set(0);
             }
             result
         };
-        let result = timeout(self.0.options.call_timeout, calling).await;
+        let result = timeout(self.shared.options.call_timeout, call_future).await;
         result.unwrap_or_else(|_| {
             pending.inspect(PendingCall::abandon_socket_if_silent);
             Err(RpcError::DeadlineExceeded)
@@ -187,21 +190,24 @@ where
 
     /// Returns the open connection, or opens a new one.
     async fn socket(&self) -> Result<Rc<Socket<Resp>>, Unreachable> {
-        let attempt = match &*self.0.state() {
-            State::Open(live) => return Ok(live.clone()),
-            State::Backoff { because, .. } => return Err(because.clone()),
+        let attempt = match &*self.shared.state() {
+            State::Open(socket) => return Ok(socket.clone()),
+            State::Backoff { cause, .. } => return Err(cause.clone()),
             State::Connecting(attempt) => Some(attempt.clone()),
             State::Idle => None,
         };
         let attempt = attempt.unwrap_or_else(|| {
-            let connecting =
-                connect(self.0.address.clone(), self.0.options.clone(), self.0.connector.clone());
+            let connecting = connect(
+                self.shared.address.clone(),
+                self.shared.options.clone(),
+                self.shared.connector.clone(),
+            );
             let attempt = connecting.boxed_local().shared();
-            self.0.state.replace(State::Connecting(attempt.clone()));
+            self.shared.state.replace(State::Connecting(attempt.clone()));
             attempt
         });
         let outcome = attempt.clone().await;
-        self.0.finish_attempt(&attempt, &outcome);
+        self.shared.finish_attempt(&attempt, &outcome);
         outcome
     }
 }
@@ -210,15 +216,16 @@ impl<Resp> Shared<Resp> {
     /// Returns the current state, after checking whether the socket has failed or the backoff has elapsed.
     fn state(&self) -> Ref<'_, State<Resp>> {
         let mut state = self.state.borrow_mut();
-        if let State::Open(live) = &*state
-            && live.dispatch.is_finished()
+        if let State::Open(socket) = &*state
+            && socket.dispatch.is_finished()
         {
-            let next = if live.answers.get() > 0 {
+            let next = if socket.replies.get() > 0 {
                 State::Idle
             } else {
-                let why = io::Error::new(io::ErrorKind::ConnectionAborted, "the peer closed the connection");
-                let because = Unreachable { address: self.address.clone(), why: Arc::new(why) };
-                self.back_off(live.opened, because)
+                let error =
+                    io::Error::new(io::ErrorKind::ConnectionAborted, "the peer closed the connection");
+                let cause = Unreachable { address: self.address.clone(), why: Arc::new(error) };
+                self.back_off(socket.opened_at, cause)
             };
             *state = next;
         }
@@ -236,25 +243,25 @@ impl<Resp> Shared<Resp> {
         let mut state = self.state.borrow_mut();
         if matches!(&*state, State::Connecting(current) if current.ptr_eq(attempt)) {
             *state = match outcome {
-                Ok(live) => State::Open(live.clone()),
-                Err(because) => self.back_off(Instant::now(), because.clone()),
+                Ok(socket) => State::Open(socket.clone()),
+                Err(cause) => self.back_off(Instant::now(), cause.clone()),
             };
         }
     }
 
-    fn abandon_socket(&self, live: &Rc<Socket<Resp>>) {
+    fn abandon_socket(&self, socket: &Rc<Socket<Resp>>) {
         let mut state = self.state.borrow_mut();
-        if matches!(&*state, State::Open(current) if Rc::ptr_eq(current, live)) {
+        if matches!(&*state, State::Open(current) if Rc::ptr_eq(current, socket)) {
             *state = State::Idle;
         }
     }
 
     /// Counts a failure. The backoff grows with the number of consecutive failures.
-    fn back_off(&self, from: Instant, because: Unreachable) -> State<Resp> {
+    fn back_off(&self, from: Instant, cause: Unreachable) -> State<Resp> {
         let doublings = self.failures.get().min(16);
         self.failures.set(doublings + 1);
         let until = from + MAX_BACKOFF.min(MIN_BACKOFF * (1 << doublings));
-        State::Backoff { until, because }
+        State::Backoff { until, cause }
     }
 }
 
@@ -266,15 +273,15 @@ async fn connect<Resp: DeserializeOwned + 'static>(
     connector: Rc<dyn Connector>,
 ) -> Result<Rc<Socket<Resp>>, Unreachable> {
     let connecting = connector.open(address.clone());
-    let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
-    let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| late());
-    let stream = stream.map_err(|why| Unreachable { address: address.clone(), why: Arc::new(why) })?;
+    let timed_out = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
+    let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timed_out());
+    let stream = stream.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
     let calls = Rc::new(Exchange::new(options.max_frame_bytes, options.max_in_flight));
-    let running = calls.clone();
+    let exchange = calls.clone();
     let dispatch = spawn_local(async move {
-        let error = running.run(stream).await;
+        let error = exchange.run(stream).await;
         // In-flight calls are notified that the connection has failed.
         tracing::debug!(%address, %error, "the connection failed");
     });
-    Ok(Rc::new(Socket { calls, dispatch, opened: Instant::now(), answers: Cell::new(0) }))
+    Ok(Rc::new(Socket { calls, dispatch, opened_at: Instant::now(), replies: Cell::new(0) }))
 }

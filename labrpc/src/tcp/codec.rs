@@ -67,20 +67,22 @@ impl<T> ToClient<T> {
 /// error here would close the connection and fail every other call.
 pub(super) fn encode_answer<T: Serialize>(
     id: u64,
-    answer: Result<T, ServerError>,
-    most: usize,
+    reply: Result<T, ServerError>,
+    max_frame_bytes: usize,
     out: &mut Vec<u8>,
 ) {
-    let error = match answer {
-        Ok(message) => match encode_frame(&ToClient::Answer { id, message }, most, out) {
+    let error = match reply {
+        Ok(message) => match encode_frame(&ToClient::Answer { id, message }, max_frame_bytes, out) {
             Ok(()) => return,
-            Err(why) => ServerError::new(ErrorKind::InvalidData, format!("cannot send the response: {why}")),
+            Err(error) => {
+                ServerError::new(ErrorKind::InvalidData, format!("cannot send the response: {error}"))
+            }
         },
         Err(error) => error,
     };
-    let known = ERROR_KINDS.iter().position(|known| *known == error.kind);
+    let index = ERROR_KINDS.iter().position(|index| *index == error.kind);
     // Any number outside the table stands for `Other`.
-    let kind = known.and_then(|place| u8::try_from(place).ok()).unwrap_or(u8::MAX);
+    let kind = index.and_then(|index| u8::try_from(index).ok()).unwrap_or(u8::MAX);
     // An error message always fits.
     let _ = encode_frame(&ToClient::<()>::Failure { id, kind, detail: error.detail }, usize::MAX, out);
 }

@@ -21,7 +21,7 @@ type Caller<Resp> = oneshot::Sender<Result<Resp, ServerError>>;
 
 /// The calls on one connection.
 pub(super) struct Exchange<Resp> {
-    most: usize,
+    max_frame_bytes: usize,
     /// One permit for each additional call that can be in flight.
     permits: Semaphore,
     out: RefCell<Vec<u8>>,
@@ -33,20 +33,23 @@ pub(super) struct Exchange<Resp> {
 }
 
 /// Removes a call whose caller is gone.
-struct CallGuard<'a, Resp>(&'a Exchange<Resp>, u64);
+struct CallGuard<'a, Resp> {
+    exchange: &'a Exchange<Resp>,
+    id: u64,
+}
 
 impl<Resp> Drop for CallGuard<'_, Resp> {
     fn drop(&mut self) {
-        if let Some(waiting) = &mut *self.0.waiting.borrow_mut() {
-            waiting.remove(&self.1);
+        if let Some(waiting) = &mut *self.exchange.waiting.borrow_mut() {
+            waiting.remove(&self.id);
         }
     }
 }
 
 impl<Resp: DeserializeOwned> Exchange<Resp> {
-    pub(super) fn new(most: usize, max_in_flight: usize) -> Self {
+    pub(super) fn new(max_frame_bytes: usize, max_in_flight: usize) -> Self {
         Exchange {
-            most,
+            max_frame_bytes,
             permits: Semaphore::new(max_in_flight.clamp(1, Semaphore::MAX_PERMITS)),
             out: RefCell::default(),
             writer: RefCell::default(),
@@ -57,22 +60,26 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
 
     /// Sends a request and waits for its reply.
     pub(super) async fn call<Req: Serialize>(&self, request: &Req) -> Result<Resp, RpcError> {
-        let _place = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
+        let _permit = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
         let id = self.next.replace(self.next.get() + 1);
-        let (caller, answer) = oneshot::channel();
+        let (caller, reply) = oneshot::channel();
         self.waiting.borrow_mut().as_mut().ok_or(RpcError::Shutdown)?.insert(id, caller);
-        let _waiting = CallGuard(self, id);
-        encode_frame(&ToServer::Call { id, message: request }, self.most, &mut self.out.borrow_mut())
-            .map_err(|why| RpcError::Send(format!("cannot send the request: {why}").into()))?;
+        let _guard = CallGuard { exchange: self, id };
+        encode_frame(
+            &ToServer::Call { id, message: request },
+            self.max_frame_bytes,
+            &mut self.out.borrow_mut(),
+        )
+        .map_err(|error| RpcError::Send(format!("cannot send the request: {error}").into()))?;
         if let Some(writer) = self.writer.borrow_mut().take() {
             writer.wake();
         }
-        Ok(answer.await.map_err(|_| RpcError::Shutdown)??)
+        Ok(reply.await.map_err(|_| RpcError::Shutdown)??)
     }
 
     /// Writes requests and reads replies until the stream fails.
     pub(super) async fn run(&self, stream: Box<dyn Stream>) -> io::Error {
-        let mut frames = Frames::new(stream, self.most);
+        let mut frames = Frames::new(stream, self.max_frame_bytes);
         let error = poll_fn(|cx| self.poll(&mut frames, cx)).await;
         // This notifies all waiting callers.
         self.waiting.replace(None);
@@ -83,11 +90,11 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         loop {
             match frames.poll_message::<ToClient<Resp>>(cx) {
                 Poll::Ready(Ok(message)) => {
-                    let (id, answer) = message.into_answer();
+                    let (id, reply) = message.into_answer();
                     let caller = self.waiting.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
                     if let Some(caller) = caller {
                         // Ignore the error if the caller is gone.
-                        let _ = caller.send(answer);
+                        let _ = caller.send(reply);
                     }
                 }
                 Poll::Ready(Err(error)) => return Poll::Ready(error),

@@ -20,10 +20,10 @@ const MIN_READ_BYTES: usize = 64 << 10;
 /// The frames of one stream, in both directions.
 pub(super) struct Frames {
     stream: Box<dyn Stream>,
-    most: usize,
-    /// Received bytes; `read[begin..end]` has not been consumed yet.
-    read: Vec<u8>,
-    begin: usize,
+    max_frame_bytes: usize,
+    /// Received bytes; `input[start..end]` has not been consumed yet.
+    input: Vec<u8>,
+    start: usize,
     end: usize,
     /// Outgoing bytes, of which the first `written` have been sent.
     out: Vec<u8>,
@@ -31,25 +31,26 @@ pub(super) struct Frames {
 }
 
 impl Frames {
-    /// Creates a stream with frames of up to `most` bytes in either direction.
-    pub(super) fn new(stream: Box<dyn Stream>, most: usize) -> Self {
-        Frames { stream, most, read: Vec::new(), begin: 0, end: 0, out: Vec::new(), written: 0 }
+    /// Creates a stream with frames of up to `max_frame_bytes` bytes in either direction.
+    pub(super) fn new(stream: Box<dyn Stream>, max_frame_bytes: usize) -> Self {
+        Frames { stream, max_frame_bytes, input: Vec::new(), start: 0, end: 0, out: Vec::new(), written: 0 }
     }
 
     /// Returns the next message, or the error that ended the stream. End of file also counts as an error.
     pub(super) fn poll_message<T: DeserializeOwned>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
         loop {
-            let there = &self.read[self.begin..self.end];
+            let buffered = &self.input[self.start..self.end];
             let mut needed = HEADER_BYTES;
-            if let Some((head, rest)) = there.split_first_chunk::<HEADER_BYTES>() {
+            if let Some((head, rest)) = buffered.split_first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_be_bytes(*head) as usize;
-                if length > self.most {
-                    let why = format!("a frame is {length} bytes long, but the limit is {}", self.most);
-                    return Poll::Ready(Err(io::Error::new(ErrorKind::InvalidData, why)));
+                if length > self.max_frame_bytes {
+                    let reason =
+                        format!("a frame is {length} bytes long, but the limit is {}", self.max_frame_bytes);
+                    return Poll::Ready(Err(io::Error::new(ErrorKind::InvalidData, reason)));
                 }
                 if let Some(message) = rest.get(..length) {
                     let message = decode_frame(message);
-                    self.begin += HEADER_BYTES + length;
+                    self.start += HEADER_BYTES + length;
                     return Poll::Ready(message);
                 }
                 needed += length;
@@ -60,23 +61,25 @@ impl Frames {
 
     /// Reads the bytes that are available. `needed` is the length of the frame at the start of the buffer.
     fn poll_fill(&mut self, cx: &mut Context<'_>, needed: usize) -> Poll<io::Result<()>> {
-        if self.begin > 0 {
-            self.read.copy_within(self.begin..self.end, 0);
-            self.end -= self.begin;
-            self.begin = 0;
+        if self.start > 0 {
+            self.input.copy_within(self.start..self.end, 0);
+            self.end -= self.start;
+            self.start = 0;
         }
         // Grow to at most twice the bytes received: a declared length is no guarantee that the data will arrive.
-        let room = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
-        if self.read.len() < room || (self.end < MIN_READ_BYTES && self.read.len() > 16 * MIN_READ_BYTES) {
-            self.read.resize(room, 0);
-            self.read.shrink_to(room);
+        let capacity = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
+        if self.input.len() < capacity
+            || (self.end < MIN_READ_BYTES && self.input.len() > 16 * MIN_READ_BYTES)
+        {
+            self.input.resize(capacity, 0);
+            self.input.shrink_to(capacity);
         }
-        let mut buffer = ReadBuf::new(&mut self.read[self.end..]);
+        let mut buffer = ReadBuf::new(&mut self.input[self.end..]);
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
         match buffer.filled().len() {
             0 => Poll::Ready(Err(ErrorKind::UnexpectedEof.into())),
-            more => {
-                self.end += more;
+            count => {
+                self.end += count;
                 Poll::Ready(Ok(()))
             }
         }
@@ -104,7 +107,7 @@ impl Frames {
         while self.written < self.out.len() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.out[self.written..]))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
-                some => self.written += some,
+                count => self.written += count,
             }
         }
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
@@ -115,34 +118,42 @@ impl Frames {
     }
 }
 
+/// Why a message cannot be sent.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum EncodeError {
+    #[error(transparent)]
+    Serialize(#[from] postcard::Error),
+    #[error("it is {length} bytes long, but the limit is {limit}")]
+    TooLarge { length: usize, limit: usize },
+    #[error("it exceeds 4 GiB")]
+    LengthOverflow,
+}
+
 /// Appends a message to `out` as a frame. If that fails, `out` is unchanged.
-pub(super) fn encode_frame<T: Serialize>(message: &T, most: usize, out: &mut Vec<u8>) -> Result<(), String> {
-    let begin = out.len();
+pub(super) fn encode_frame<T: Serialize>(
+    message: &T,
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), EncodeError> {
+    let start = out.len();
     out.extend_from_slice(&[0; HEADER_BYTES]);
-    let written = postcard::to_io(message, &mut *out).map(|_| ()).map_err(|why| why.to_string());
-    let length = out.len() - begin - HEADER_BYTES;
-    let written = written.and_then(|()| {
-        if length > most {
-            Err(format!("it is {length} bytes long, but the limit is {most}"))
-        } else {
-            Ok(())
-        }
-    });
-    match written {
-        Ok(()) => {
-            let length = u32::try_from(length).map_err(|_| "it exceeds 4 GiB".to_owned())?;
-            out[begin..begin + HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
-        }
-        Err(_) => out.truncate(begin),
-    }
-    written
+    let serialized = postcard::to_io(message, &mut *out).map(drop);
+    let length = out.len() - start - HEADER_BYTES;
+    let header = match serialized {
+        Err(error) => Err(error.into()),
+        Ok(()) if length > limit => Err(EncodeError::TooLarge { length, limit }),
+        Ok(()) => u32::try_from(length).map_err(|_| EncodeError::LengthOverflow),
+    };
+    let header = header.inspect_err(|_| out.truncate(start))?;
+    out[start..start + HEADER_BYTES].copy_from_slice(&header.to_be_bytes());
+    Ok(())
 }
 
 fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let invalid = |why: String| io::Error::new(ErrorKind::InvalidData, why);
+    let invalid = |reason: String| io::Error::new(ErrorKind::InvalidData, reason);
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
         Ok((_, rest)) => Err(invalid(format!("a frame has {} trailing bytes", rest.len()))),
-        Err(why) => Err(invalid(why.to_string())),
+        Err(error) => Err(invalid(error.to_string())),
     }
 }

@@ -7,7 +7,7 @@
 use super::codec::{self, ToServer};
 use super::frames::Frames;
 use super::{MAX_FRAME_BYTES, Stream, configure};
-use crate::serve::Answered;
+use crate::serve::Reply;
 use crate::system;
 use crate::{LocalBoxFuture, NotImplemented, Packet, ServiceHandler, panic_message};
 use futures::stream::FuturesUnordered;
@@ -133,8 +133,8 @@ where
     S::Req: DeserializeOwned,
     S::Resp: Serialize,
 {
-    let most = listener.max_frame_bytes;
-    serve_streams(listener, move |stream, _| Box::pin(answer(stream, most, handler.clone())))
+    let max_frame_bytes = listener.max_frame_bytes;
+    serve_streams(listener, move |stream, _| Box::pin(answer(stream, max_frame_bytes, handler.clone())))
 }
 
 /// Passes each connection on `listener` to `serve`, until the returned [`Server`] is dropped or stopped. The futures
@@ -197,9 +197,9 @@ async fn accept<S>(
     loop {
         match next().await {
             Ok((socket, peer)) => {
-                let ended = until_stopped(stopped.clone(), serve(socket, peer));
+                let connection = until_stopped(stopped.clone(), serve(socket, peer));
                 spawn_local(async move {
-                    if let Some(Err(error)) = ended.await {
+                    if let Some(Err(error)) = connection.await {
                         tracing::debug!(%peer, %error, "closed a connection");
                     }
                 });
@@ -220,26 +220,30 @@ fn peer_hung_up(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset | ErrorKind::Interrupted)
 }
 
-/// Serves one peer until it disconnects or violates the protocol; both are errors. Messages are limited to `most`
-/// bytes. Closes the stream, and then completes once all running handlers have finished.
+/// Serves one peer until it disconnects or violates the protocol; both are errors. Messages are limited to
+/// `max_frame_bytes` bytes. Closes the stream, and then completes once all running handlers have finished.
 ///
 /// # Errors
 /// Always returns the error that ended the stream.
-pub async fn answer<S>(stream: Box<dyn Stream>, most: usize, handler: ServiceHandler<S>) -> io::Result<()>
+pub async fn answer<S>(
+    stream: Box<dyn Stream>,
+    max_frame_bytes: usize,
+    handler: ServiceHandler<S>,
+) -> io::Result<()>
 where
     S: Serve + Clone + 'static,
     S::Req: DeserializeOwned,
     S::Resp: Serialize,
 {
-    let mut frames = Frames::new(stream, most);
+    let mut frames = Frames::new(stream, max_frame_bytes);
     let mut handlers = FuturesUnordered::new();
-    let mut answers = Vec::new();
+    let mut replies = Vec::new();
     // Not cancelled when the replies are sent early, so that most delayed replies need no timer of their own.
     let mut delay: Option<Pin<Box<Sleep>>> = None;
-    let ended = poll_fn(|cx| {
+    let result = poll_fn(|cx| {
         loop {
             // Backpressure: stop serving a peer that is not reading its replies.
-            while frames.unwritten() <= most {
+            while frames.unwritten() <= max_frame_bytes {
                 match frames.poll_message(cx) {
                     Poll::Ready(Ok(ToServer::Call { id, message })) => {
                         handlers.push(handle(handler.clone(), id, message));
@@ -252,15 +256,15 @@ where
             let mut is_due = false;
             while let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) {
                 is_due |= !matches!(response, Ok((_, true)));
-                codec::encode_answer(id, response.map(|(packet, _)| packet), most, &mut answers);
+                codec::encode_answer(id, response.map(|(packet, _)| packet), max_frame_bytes, &mut replies);
             }
-            if !is_due && !answers.is_empty() {
+            if !is_due && !replies.is_empty() {
                 delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));
             }
             is_due |= delay.take_if(|delay| delay.as_mut().poll(cx).is_ready()).is_some();
-            let blocked = frames.unwritten() > most;
+            let blocked = frames.unwritten() > max_frame_bytes;
             if is_due {
-                frames.enqueue(&mut answers);
+                frames.enqueue(&mut replies);
             }
             match frames.poll_flush_frames(cx) {
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
@@ -270,10 +274,10 @@ where
             }
         }
     });
-    let ended = ended.await;
+    let result = result.await;
     drop(frames);
     while handlers.next().await.is_some() {}
-    ended
+    result
 }
 
 /// Handles one request. A panic is reported only to that request's caller.
@@ -281,10 +285,10 @@ async fn handle<S: Serve + Clone + 'static>(
     handler: ServiceHandler<S>,
     id: u64,
     request: Packet<S::Req>,
-) -> (u64, Result<Answered<S::Resp>, ServerError>) {
-    let answer = AssertUnwindSafe(handler.answer(request)).catch_unwind().await;
-    let failed = |panic| Err(ServerError::new(ErrorKind::Other, describe_panic(panic)));
-    (id, answer.unwrap_or_else(failed))
+) -> (u64, Result<Reply<S::Resp>, ServerError>) {
+    let response = AssertUnwindSafe(handler.respond(request)).catch_unwind().await;
+    let panic_error = |panic| Err(ServerError::new(ErrorKind::Other, describe_panic(panic)));
+    (id, response.unwrap_or_else(panic_error))
 }
 
 fn describe_panic(panic: Box<dyn Any + Send>) -> String {

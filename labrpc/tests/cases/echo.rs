@@ -13,7 +13,6 @@ use tarpc::client::stub::Stub;
 use tarpc::context::Context;
 use tokio::net::TcpSocket;
 use tokio::sync::Semaphore;
-use tokio::task::LocalSet;
 
 /// Far more time than any machine needs: reaching this timeout means that something is hanging.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,7 +33,7 @@ pub(super) trait Echo {
     /// Rejects the call.
     async fn refuse() -> ();
     /// Fails like a student's code would.
-    async fn fail(unwritten: bool) -> ();
+    async fn fail(unimplemented: bool) -> ();
     /// Allows the reply to be delayed.
     async fn delay() -> ();
 }
@@ -45,7 +44,7 @@ pub(super) struct EchoServer(Rc<EchoState>);
 
 pub(super) struct EchoState {
     /// A permit for every `wait` that has started.
-    pub(super) begun: Semaphore,
+    pub(super) started: Semaphore,
     /// A permit for every `wait` that may complete.
     pub(super) gate: Semaphore,
     /// A permit for every `wait` that has completed.
@@ -59,7 +58,7 @@ pub(super) struct EchoState {
 impl Default for EchoServer {
     fn default() -> Self {
         EchoServer(Rc::new(EchoState {
-            begun: Semaphore::new(0),
+            started: Semaphore::new(0),
             gate: Semaphore::new(0),
             finished: Semaphore::new(0),
             dropped: Cell::new(0),
@@ -99,11 +98,11 @@ impl Echo for EchoServer {
     }
 
     async fn wait(self, _: Context) -> u64 {
-        let unfinished = DropCounter(self.clone());
-        self.begun.add_permits(1);
+        let guard = DropCounter(self.clone());
+        self.started.add_permits(1);
         consume_permits(&self.gate, 1).await;
         self.finished.add_permits(1);
-        std::mem::forget(unfinished);
+        std::mem::forget(guard);
         42
     }
 
@@ -115,8 +114,8 @@ impl Echo for EchoServer {
         labrpc::refuse(std::io::ErrorKind::PermissionDenied, "not you".to_owned()).await
     }
 
-    async fn fail(self, _: Context, unwritten: bool) {
-        if unwritten {
+    async fn fail(self, _: Context, unimplemented: bool) {
+        if unimplemented {
             labrpc::not_implemented!("everything");
         }
         panic!("as planned");
@@ -172,6 +171,14 @@ pub(super) fn client<E: Stub<Req = EchoRequest, Resp = EchoResponse>>(end: E) ->
     EchoClient::from(end)
 }
 
+/// Starts a server on a free port. Returns its state, its handle, and a client with [`long_timeouts`].
+pub(super) async fn server_and_client() -> (EchoServer, labrpc::tcp::Server, EchoClient<EchoEnd>) {
+    let server = EchoServer::default();
+    let running = server.start(any_port()).await;
+    let client = client(end(running.local_addr(), long_timeouts()));
+    (server, running, client)
+}
+
 /// Waits for `count` semaphore permits and consumes them.
 pub(super) async fn consume_permits(semaphore: &Semaphore, count: u32) {
     semaphore.acquire_many(count).await.expect("no test closes a semaphore").forget();
@@ -205,9 +212,6 @@ pub(super) fn any_port() -> SocketAddr {
 
 /// Runs a test the way a node runs: on one thread, with local tasks.
 pub(super) fn run_local<T>(test: impl Future<Output = T>) -> T {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");
-    let tasks = LocalSet::new();
-    let test = tasks.run_until(async { tokio::time::timeout(TEST_TIMEOUT, test).await });
-    runtime.block_on(test).expect("the test hangs")
+    let test = async { tokio::time::timeout(TEST_TIMEOUT, test).await };
+    labrpc::real::run(test).expect("the runtime starts").expect("the test hangs")
 }

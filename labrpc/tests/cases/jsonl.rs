@@ -15,12 +15,12 @@ use tracing_subscriber::registry;
 #[derive(Clone)]
 struct File {
     bytes: Arc<Mutex<Vec<u8>>>,
-    room: usize,
+    capacity: usize,
 }
 
 impl File {
-    fn with_capacity(room: usize) -> Self {
-        File { bytes: Arc::default(), room }
+    fn with_capacity(capacity: usize) -> Self {
+        File { bytes: Arc::default(), capacity }
     }
 
     fn lines(&self) -> Vec<Line> {
@@ -37,7 +37,7 @@ impl File {
 impl Write for File {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut written = self.bytes.lock().expect("no test panics inside");
-        if written.len() + bytes.len() > self.room {
+        if written.len() + bytes.len() > self.capacity {
             return Err(io::ErrorKind::StorageFull.into());
         }
         written.extend_from_slice(bytes);
@@ -59,6 +59,12 @@ fn header() -> Header {
         scripted: Vec::new(),
         durability: Durability::Real,
     }
+}
+
+/// Returns a file of this capacity that contains the header, and its writer.
+fn trace_file(capacity: usize) -> (File, JsonLines<File>) {
+    let file = File::with_capacity(capacity);
+    (file.clone(), JsonLines::new(file, &header()).expect("there is space for the header"))
 }
 
 fn records(count: u64) -> Vec<Record> {
@@ -102,8 +108,7 @@ fn records(count: u64) -> Vec<Record> {
 #[test]
 fn records_survive_a_round_trip() {
     let records = records(5000);
-    let file = File::with_capacity(usize::MAX);
-    let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
+    let (file, json) = trace_file(usize::MAX);
     tracing::subscriber::with_default(registry().with(json.layer()), || {
         for record in &records {
             emit(record);
@@ -117,8 +122,7 @@ fn records_survive_a_round_trip() {
 
 #[test]
 fn the_first_failed_write_is_reported() {
-    let file = File::with_capacity(2000);
-    let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
+    let (file, json) = trace_file(2000);
     let records = records(100);
     tracing::subscriber::with_default(registry().with(json.layer()), || records.iter().for_each(emit));
     assert_eq!(json.finish().expect_err("the file is full").kind(), io::ErrorKind::StorageFull);
@@ -146,8 +150,7 @@ impl<S: tracing::Subscriber> Layer<S> for EventCounter {
 
 #[test]
 fn other_layers_keep_receiving_events() {
-    let file = File::with_capacity(usize::MAX);
-    let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
+    let (file, json) = trace_file(usize::MAX);
     let count = EventCounter::default();
     tracing::subscriber::with_default(registry().with(count.clone()).with(json.layer()), || {
         tracing::info!("for the operator");
@@ -161,8 +164,7 @@ fn other_layers_keep_receiving_events() {
 
 #[test]
 fn the_previous_subscriber_keeps_receiving_events() {
-    let file = File::with_capacity(usize::MAX);
-    let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
+    let (file, json) = trace_file(usize::MAX);
     let count = EventCounter::default();
     tracing::subscriber::with_default(registry().with(count.clone()), || {
         json.listen(|| {

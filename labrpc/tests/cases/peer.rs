@@ -26,7 +26,7 @@ impl Peer {
         let accepted = Rc::new(Cell::new(0));
         let counter = accepted.clone();
         spawn_local(async move {
-            let mut mute = Vec::new();
+            let mut silent_sockets = Vec::new();
             loop {
                 let (mut socket, _) = listener.accept().await.expect("a test opens few sockets");
                 counter.set(counter.get() + 1);
@@ -38,7 +38,7 @@ impl Peer {
                             let _ = tokio::io::copy_bidirectional(&mut socket, &mut server).await;
                         });
                     }
-                    Peer::Mute => mute.push(socket),
+                    Peer::Mute => silent_sockets.push(socket),
                     Peer::HangUp => drop(socket),
                 }
             }

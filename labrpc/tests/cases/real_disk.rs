@@ -42,12 +42,12 @@ fn bytes(range: std::ops::RangeInclusive<u64>) -> u64 {
     range.map(|number| record(number).len() as u64).sum()
 }
 
-/// Writes records 1 to `count`, with a sync after each of them if `each` is set.
-fn write_records(folder: &Path, count: u64, each: bool) {
+/// Writes records 1 to `count`, with a sync after each of them if `sync_each` is set.
+fn write_records(folder: &Path, count: u64, sync_each: bool) {
     let disk = open(folder);
     for number in 1..=count {
         assert_eq!(disk.write(&record(number)), number);
-        if each || number == count {
+        if sync_each || number == count {
             sync(&disk);
         }
     }
@@ -63,17 +63,17 @@ fn expect_open_error(folder: &Path, file: &str) -> OpenError {
 #[test]
 fn records_survive_a_restart() {
     let folder = folder();
-    let deeper = folder.path().join("not").join("made yet");
+    let nested = folder.path().join("not").join("made yet");
     for incarnation in 1..=4 {
-        let disk = open(&deeper);
+        let disk = open(&nested);
         assert_eq!(disk.incarnation(), incarnation);
-        let upto = u64::from(incarnation - 1) * 3;
-        assert_eq!(read(&disk), records(1..=upto));
-        for number in upto + 1..=upto + 3 {
+        let up_to = u64::from(incarnation - 1) * 3;
+        assert_eq!(read(&disk), records(1..=up_to));
+        for number in up_to + 1..=up_to + 3 {
             assert_eq!(disk.write(&record(number)), number);
         }
-        assert_eq!(read(&disk), records(1..=upto + 3));
-        assert_eq!(disk.size(), bytes(1..=upto + 3));
+        assert_eq!(read(&disk), records(1..=up_to + 3));
+        assert_eq!(disk.size(), bytes(1..=up_to + 3));
         sync(&disk);
     }
 }
@@ -83,12 +83,13 @@ fn a_torn_tail_is_truncated_at_any_byte() {
     let folder = folder();
     write_records(folder.path(), 4, true);
     let journal = folder.path().join("journal");
-    let whole = fs::read(&journal).expect("the file exists");
-    for length in HEADER_BYTES as usize..whole.len() {
+    let complete = fs::read(&journal).expect("the file exists");
+    for length in HEADER_BYTES as usize..complete.len() {
         for filler in [&[][..], &[0; 50], &[0xff; 50]] {
-            fs::write(&journal, [&whole[..length], filler].concat()).expect("the file can be written");
+            fs::write(&journal, [&complete[..length], filler].concat()).expect("the file can be written");
             let disk = open(folder.path());
-            let (mut kept, mut end) = (0, HEADER_BYTES);
+            let mut kept = 0;
+            let mut end = HEADER_BYTES;
             while end + FRAME_HEADER_BYTES + record(kept + 1).len() as u64 <= length as u64 {
                 kept += 1;
                 end += FRAME_HEADER_BYTES + record(kept).len() as u64;
@@ -107,17 +108,17 @@ fn damage_to_durable_records_is_detected_at_any_byte() {
     let folder = folder();
     write_records(folder.path(), 4, true);
     let journal = folder.path().join("journal");
-    let whole = fs::read(&journal).expect("the file exists");
+    let complete = fs::read(&journal).expect("the file exists");
     // The last record is excluded, because no later record proves that it was durable.
-    let last = whole.len() - (FRAME_HEADER_BYTES as usize + record(4).len());
+    let last = complete.len() - (FRAME_HEADER_BYTES as usize + record(4).len());
     for at in 0..last {
-        let mut damaged = whole.clone();
+        let mut damaged = complete.clone();
         damaged[at] ^= 0x10;
         fs::write(&journal, &damaged).expect("the file can be written");
         expect_open_error(folder.path(), "journal");
         assert_eq!(fs::read(&journal).expect("the file exists"), damaged, "nothing is truncated");
     }
-    let mut damaged = whole.clone();
+    let mut damaged = complete.clone();
     damaged[HEADER_BYTES as usize] ^= 1;
     fs::write(&journal, &damaged).expect("the file can be written");
     let text = expect_open_error(folder.path(), "journal").to_string();
@@ -150,7 +151,8 @@ fn old_records_are_dropped_after_the_next_sync() {
     write_records(folder.path(), 9, false);
     let journal = folder.path().join("journal");
     let length = || fs::metadata(&journal).expect("the file exists").len();
-    let (disk, before) = (open(folder.path()), length());
+    let disk = open(folder.path());
+    let before = length();
     disk.write(&record(10));
     disk.forget_before(8);
     assert_eq!(read(&disk), records(1..=10), "not before the sync");
@@ -233,9 +235,11 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
         let folder = folder();
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let journal = folder.path().join("journal");
-        let (mut first, mut last, mut durable) = (1, 0, 0);
+        let mut first = 1;
+        let mut last = 0;
+        let mut durable = 0;
         let mut disk = open(folder.path());
-        let mut safe = HEADER_BYTES;
+        let mut synced_length = HEADER_BYTES;
         for _ in 0..60 {
             match random.random_range(0..10) {
                 0..5 => {
@@ -245,39 +249,39 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
                 5..7 => {
                     sync(&disk);
                     durable = last;
-                    safe = fs::metadata(&journal).expect("the file exists").len();
+                    synced_length = fs::metadata(&journal).expect("the file exists").len();
                 }
                 7 => {
                     let below = random.random_range(first..=last + 1);
                     disk.forget_before(below);
                     sync(&disk);
                     (first, durable) = (below, last);
-                    safe = fs::metadata(&journal).expect("the file exists").len();
+                    synced_length = fs::metadata(&journal).expect("the file exists").len();
                 }
                 _ => {
                     drop(disk);
-                    garble(&journal, safe, &mut random);
+                    garble(&journal, synced_length, &mut random);
                     disk = open(folder.path());
-                    let found = read(&disk);
-                    let kept = first - 1 + found.len() as u64;
+                    let actual = read(&disk);
+                    let kept = first - 1 + actual.len() as u64;
                     assert!((durable..=last).contains(&kept), "seed {seed}: {durable} ≤ {kept} ≤ {last}");
-                    assert_eq!(found, records(first..=kept), "seed {seed}");
+                    assert_eq!(actual, records(first..=kept), "seed {seed}");
                     (last, durable) = (kept, kept);
-                    safe = fs::metadata(&journal).expect("the file exists").len();
+                    synced_length = fs::metadata(&journal).expect("the file exists").len();
                 }
             }
         }
     }
 }
 
-/// Corrupts everything after offset `safe`, as a crash might.
-fn garble(journal: &Path, safe: u64, random: &mut Pcg64Mcg) {
+/// Corrupts everything after offset `synced_length`, as a crash might.
+fn garble(journal: &Path, synced_length: u64, random: &mut Pcg64Mcg) {
     let mut bytes = fs::read(journal).expect("the file exists");
-    let length = random.random_range(safe..=bytes.len() as u64) as usize;
+    let length = random.random_range(synced_length..=bytes.len() as u64) as usize;
     bytes.truncate(length);
     for _ in 0..random.random_range(0..3) {
-        if length as u64 > safe {
-            bytes[random.random_range(safe as usize..length)] = random.random_range(0..=u8::MAX);
+        if length as u64 > synced_length {
+            bytes[random.random_range(synced_length as usize..length)] = random.random_range(0..=u8::MAX);
         }
     }
     if random.random_range(0..3) == 0 {

@@ -26,11 +26,11 @@ fn the_clock_starts_at_the_elapsed_time() {
     let elapsed = Duration::from_secs(1000);
     let slept = run(async {
         let host = host(&folder, HostOptions { elapsed, seed: None });
-        let begin = host.now();
+        let start = host.now();
         host.sleep_until(Duration::ZERO).await;
-        host.sleep_until(begin + Duration::from_millis(20)).await;
-        assert!(begin >= elapsed);
-        host.now() - begin
+        host.sleep_until(start + Duration::from_millis(20)).await;
+        assert!(start >= elapsed);
+        host.now() - start
     });
     assert!(slept.expect("the runtime starts") >= Duration::from_millis(20));
 }
@@ -60,17 +60,17 @@ impl Drop for DropFlag {
 
 /// Starts a task that waits forever. Returns a flag that is set when the task is dropped.
 fn spawn_pending_task(host: &RealHost) -> Rc<Cell<bool>> {
-    let gone: Rc<Cell<bool>> = Rc::default();
-    let guard = DropFlag(gone.clone());
+    let dropped: Rc<Cell<bool>> = Rc::default();
+    let guard = DropFlag(dropped.clone());
     host.spawn(Box::pin(async move {
         let _guard = guard;
         pending().await
     }));
-    gone
+    dropped
 }
 
-async fn wait_until_set(gone: &Cell<bool>) {
-    while !gone.get() {
+async fn wait_until_set(dropped: &Cell<bool>) {
+    while !dropped.get() {
         tokio::task::yield_now().await;
     }
 }
@@ -78,7 +78,7 @@ async fn wait_until_set(gone: &Cell<bool>) {
 #[test]
 fn a_task_that_panics_ends_the_incarnation() {
     let folder = folder();
-    let over = run(async {
+    let result = run(async {
         let host = host(&folder, HostOptions::default());
         let other = spawn_pending_task(&host);
         host.spawn(Box::pin(async { panic!("the disk failed") }));
@@ -87,16 +87,16 @@ fn a_task_that_panics_ends_the_incarnation() {
         let last = host.recorder().last();
         host.recorder().record(Event::ServerStart { server_id: ME }, None, None);
         assert_eq!(host.recorder().last(), last, "nothing is recorded any more");
-        let late = spawn_pending_task(&host);
-        wait_until_set(&late).await;
+        let late_task = spawn_pending_task(&host);
+        wait_until_set(&late_task).await;
     });
-    over.expect("the runtime starts");
+    result.expect("the runtime starts");
 }
 
 #[test]
 fn ending_an_incarnation_drops_its_tasks() {
     let folder = folder();
-    let over = run(async {
+    let result = run(async {
         let host = host(&folder, HostOptions::default());
         let task = spawn_pending_task(&host);
         tokio::task::yield_now().await;
@@ -105,7 +105,7 @@ fn ending_an_incarnation_drops_its_tasks() {
         assert_eq!(host.ended().await, None);
         wait_until_set(&task).await;
     });
-    over.expect("the runtime starts");
+    result.expect("the runtime starts");
 }
 
 #[test]

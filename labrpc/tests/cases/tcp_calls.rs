@@ -19,11 +19,11 @@ fn one_connection_carries_many_calls_at_once() {
         let client = client(end(address, long_timeouts()));
 
         let calls = join_all((0..CALLS).map(|_| client.wait(context())));
-        let all_at_once = async {
-            consume_permits(&server.begun, CALLS).await;
+        let release_all = async {
+            consume_permits(&server.started, CALLS).await;
             server.gate.add_permits(CALLS as usize);
         };
-        let (results, ()) = tokio::join!(calls, all_at_once);
+        let (results, ()) = tokio::join!(calls, release_all);
         assert!(results.iter().all(|result| matches!(result, Ok(42))));
         assert_eq!(accepted.get(), 1);
     });
@@ -32,9 +32,7 @@ fn one_connection_carries_many_calls_at_once() {
 #[test]
 fn answers_are_matched_to_their_calls() {
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
+        let (_server, _running, client) = server_and_client().await;
         let texts: Vec<String> = (0..500).map(|number| number.to_string()).collect();
         let echoes = join_all(texts.iter().map(|text| client.echo(context(), text.clone()))).await;
         assert_eq!(
@@ -47,9 +45,7 @@ fn answers_are_matched_to_their_calls() {
 #[test]
 fn a_delayed_reply_is_sent_with_the_next_one_or_after_a_few_milliseconds() {
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
+        let (_server, _running, client) = server_and_client().await;
         for _ in 0..3 {
             let start = tokio::time::Instant::now();
             client.delay(context()).await.expect("the server answers");
@@ -75,20 +71,18 @@ fn queued_calls_time_out() {
         let (first, second) = tokio::join!(client.wait(context()), client.wait(context()));
         assert!(matches!(first, Err(RpcError::DeadlineExceeded)), "{first:?}");
         assert!(matches!(second, Err(RpcError::DeadlineExceeded)), "{second:?}");
-        assert_eq!(server.begun.available_permits(), 1);
+        assert_eq!(server.started.available_permits(), 1);
     });
 }
 
 #[test]
 fn a_handler_survives_a_dropped_call() {
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
+        let (server, _running, client) = server_and_client().await;
 
         let caller = client.clone();
         let call = spawn_local(async move { caller.wait(context()).await });
-        consume_permits(&server.begun, 1).await;
+        consume_permits(&server.started, 1).await;
         call.abort();
         assert!(call.await.expect_err("the call was aborted").is_cancelled());
         // The first echo may overtake tarpc's cancellation; the second cannot.
@@ -104,11 +98,9 @@ fn a_handler_survives_a_dropped_call() {
 #[test]
 fn a_handler_survives_its_callers_connection() {
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
+        let (server, _running, client) = server_and_client().await;
         let call = spawn_local(async move { client.wait(context()).await });
-        consume_permits(&server.begun, 1).await;
+        consume_permits(&server.started, 1).await;
         // This was the last user of the connection.
         call.abort();
         assert!(call.await.expect_err("the call was aborted").is_cancelled());
@@ -120,13 +112,11 @@ fn a_handler_survives_its_callers_connection() {
 #[test]
 fn a_failing_handler_affects_only_its_caller() {
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
-        for (unwritten, expected) in
+        let (_server, _running, client) = server_and_client().await;
+        for (unimplemented, expected) in
             [(false, "the handler panicked: as planned"), (true, "not implemented: everything")]
         {
-            let error = client.fail(context(), unwritten).await.expect_err("the handler panics");
+            let error = client.fail(context(), unimplemented).await.expect_err("the handler panics");
             let RpcError::Server(error) = error else { panic!("{error:?}") };
             assert!(error.detail.starts_with(expected), "{error}");
         }

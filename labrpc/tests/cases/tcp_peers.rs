@@ -20,35 +20,33 @@ fn call(id: u64, body: EchoRequest) -> Vec<u8> {
 /// Sends the bytes, and reads until the server closes the connection.
 async fn send_until_closed(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(server).await.expect("the server is listening");
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // If the server closes early, the connection may be reset in either direction, which is expected here.
     let _ = socket.write_all(bytes).await;
-    let _ = socket.read_to_end(&mut answer).await;
-    answer
+    let _ = socket.read_to_end(&mut response).await;
+    response
 }
 
 #[test]
 fn a_protocol_violation_closes_only_its_connection() {
-    let whole = call(1, EchoRequest::Echo { text: "hello".to_owned() });
+    let complete = call(1, EchoRequest::Echo { text: "hello".to_owned() });
     let cases: [(&str, Vec<u8>); 8] = [
         ("text", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec()),
         ("the largest length", vec![0xff; 4]),
         ("one byte more than allowed", ((16_u32 << 20) + 1).to_be_bytes().to_vec()),
         ("noise in a frame", frame(&[0xff; 64])),
         ("an empty frame", frame(&[])),
-        ("a message that ends early", frame(&whole[4..whole.len() - 1])),
-        ("a message with a tail", frame(&[&whole[4..], b"x"].concat())),
+        ("a message that ends early", frame(&complete[4..complete.len() - 1])),
+        ("a message with a tail", frame(&[&complete[4..], b"x"].concat())),
         ("a cancellation of nothing, then noise", [frame(&[1, 9]), frame(&[2])].concat()),
     ];
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
+        let (server, running, client) = server_and_client().await;
         let others = async {
-            consume_permits(&server.begun, 1).await;
+            consume_permits(&server.started, 1).await;
             for (name, bytes) in &cases {
-                let answer = send_until_closed(running.local_addr(), bytes).await;
-                assert!(answer.is_empty(), "{name}");
+                let response = send_until_closed(running.local_addr(), bytes).await;
+                assert!(response.is_empty(), "{name}");
                 client.echo(context(), String::new()).await.expect(name);
             }
             server.gate.add_permits(1);
@@ -60,18 +58,16 @@ fn a_protocol_violation_closes_only_its_connection() {
 
 #[test]
 fn a_connection_closed_in_mid_frame_is_dropped() {
-    let whole = call(1, EchoRequest::Echo { text: "hello".to_owned() });
+    let complete = call(1, EchoRequest::Echo { text: "hello".to_owned() });
     run_local(async {
-        let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), long_timeouts()));
-        for length in [0, 1, 4, 5, whole.len() - 1] {
+        let (server, running, client) = server_and_client().await;
+        for length in [0, 1, 4, 5, complete.len() - 1] {
             let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
-            socket.write_all(&whole[..length]).await.expect("the socket is open");
+            socket.write_all(&complete[..length]).await.expect("the socket is open");
             socket.shutdown().await.expect("the socket is open");
-            let mut answer = Vec::new();
-            let _ = socket.read_to_end(&mut answer).await;
-            assert!(answer.is_empty());
+            let mut response = Vec::new();
+            let _ = socket.read_to_end(&mut response).await;
+            assert!(response.is_empty());
             client.echo(context(), String::new()).await.expect("the server is still running");
         }
         assert!(server.incoming.take().is_some_and(|incoming| incoming.stamp.is_some()));
@@ -104,13 +100,13 @@ fn a_connection_is_not_kept_for_a_caller_that_is_gone() {
         let running = server.start(any_port()).await;
         let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
         socket.write_all(&call(1, EchoRequest::Wait {})).await.expect("the socket is open");
-        consume_permits(&server.begun, 1).await;
+        consume_permits(&server.started, 1).await;
         socket.shutdown().await.expect("the socket is open");
         // The handler is still waiting, so this would hang if the server kept the socket open until the handler
         // finished.
-        let mut answer = Vec::new();
-        let _ = socket.read_to_end(&mut answer).await;
-        assert!(answer.is_empty());
+        let mut response = Vec::new();
+        let _ = socket.read_to_end(&mut response).await;
+        assert!(response.is_empty());
         server.gate.add_permits(1);
         consume_permits(&server.finished, 1).await;
     });
@@ -128,8 +124,8 @@ fn a_valid_raw_call_is_answered() {
         let response = Packet { from: SERVER, stamp: Some(server_stamp()), body };
         // A reply consists of the call ID followed by the packet.
         let expected = frame(&encode(&(0_u8, 1_u8, response)));
-        let mut answer = vec![0; expected.len()];
-        socket.read_exact(&mut answer).await.expect("the server answers");
-        assert_eq!(answer, expected);
+        let mut response = vec![0; expected.len()];
+        socket.read_exact(&mut response).await.expect("the server answers");
+        assert_eq!(response, expected);
     });
 }

@@ -12,8 +12,8 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 fn unreachable(error: RpcError) -> Unreachable {
-    let RpcError::Send(why) = error else { panic!("{error:?}") };
-    *why.downcast().expect("an unreachable server is the only reason")
+    let RpcError::Send(cause) = error else { panic!("{error:?}") };
+    *cause.downcast().expect("an unreachable server is the only reason")
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn clients_reconnect_to_a_restarted_server() {
 
             let caller = client.clone();
             let waiting = spawn_local(async move { caller.wait(context()).await });
-            consume_permits(&server.begun, 1).await;
+            consume_permits(&server.started, 1).await;
             running.stop().await;
             assert_eq!(server.dropped.get(), 1, "a stopped server drops its handlers");
             let error = waiting.await.expect("the task does not panic").expect_err("the server stopped");
@@ -96,11 +96,11 @@ fn dropping_a_server_stops_it() {
         let server = EchoServer::default();
         let running = server.start(address).await;
         let client = client(end(address, long_timeouts()));
-        let dropping = async {
-            consume_permits(&server.begun, 1).await;
+        let drop_server = async {
+            consume_permits(&server.started, 1).await;
             drop(running);
         };
-        let (result, ()) = tokio::join!(client.wait(context()), dropping);
+        let (result, ()) = tokio::join!(client.wait(context()), drop_server);
         result.expect_err("the connection is closed");
         let refused = async || match client.echo(context(), String::new()).await {
             Err(RpcError::Send(_)) => Ok(()),
@@ -151,7 +151,7 @@ fn a_slow_handler_does_not_cause_a_reconnect() {
         until_ok(async || client.echo(context(), String::new()).await).await;
         let before = accepted.get();
         let answered = async {
-            consume_permits(&server.begun, 1).await;
+            consume_permits(&server.started, 1).await;
             client.echo(context(), String::new()).await.is_ok()
         };
         let (slow, answered) = tokio::join!(client.wait(context()), answered);

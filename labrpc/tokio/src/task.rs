@@ -13,7 +13,7 @@ pub use real::task::coop::{consume_budget, unconstrained};
 pub use real::task::{LocalKey, coop, futures, yield_now};
 pub use set::JoinSet;
 
-use crate::world::{Refused, present};
+use crate::world::{Refused, current_node};
 use std::future::Future;
 use std::panic::Location;
 
@@ -27,7 +27,7 @@ where
     F: Future + 'static,
     F::Output: 'static,
 {
-    match present() {
+    match current_node() {
         Some(node) => handle::spawn_on(&*node, future),
         None => JoinHandle::real(real::task::spawn_local(future)),
     }
@@ -57,7 +57,7 @@ where
     F: FnOnce() -> R + Send + 'static,
     R: Send + 'static,
 {
-    match present() {
+    match current_node() {
         Some(node) => {
             node.refuse(Refused::SpawnBlocking, Location::caller());
             handle::finished(work())
@@ -75,7 +75,7 @@ pub fn block_in_place<F, R>(work: F) -> R
 where
     F: FnOnce() -> R,
 {
-    match present() {
+    match current_node() {
         Some(node) => {
             node.refuse(Refused::BlockInPlace, Location::caller());
             work()

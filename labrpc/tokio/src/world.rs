@@ -26,11 +26,11 @@ pub trait Node {
     /// Runs `task` concurrently until it ends or the node crashes, which drops it.
     fn spawn(&self, task: LocalBoxFuture<'static, ()>);
 
-    /// Returns a seed-determined number below `among`. `among` is at least 1.
-    fn choose(&self, among: u32) -> u32;
+    /// Returns a seed-determined number below `count`. `count` is at least 1.
+    fn choose(&self, count: u32) -> u32;
 
     /// Records that the code called a function that cannot be simulated, and where. The run ends after this poll.
-    fn refuse(&self, what: Refused, at: &'static Location<'static>);
+    fn refuse(&self, call: Refused, location: &'static Location<'static>);
 }
 
 /// A function that cannot be simulated. [`Display`](fmt::Display) prints its name.
@@ -52,18 +52,18 @@ impl fmt::Display for Refused {
 }
 
 thread_local! {
-    static PRESENT: RefCell<Option<Rc<dyn Node>>> = const { RefCell::new(None) };
+    static CURRENT_NODE: RefCell<Option<Rc<dyn Node>>> = const { RefCell::new(None) };
 }
 
 /// Sets this thread's current node (`None` for the real system), and returns the previous one. A simulation calls it
 /// before each poll of a task, and again afterwards to restore the previous node.
 pub fn enter(node: Option<Rc<dyn Node>>) -> Option<Rc<dyn Node>> {
-    PRESENT.with(|present| present.replace(node))
+    CURRENT_NODE.with(|current| current.replace(node))
 }
 
 /// Returns the current node, or `None` on the real system.
-pub(crate) fn present() -> Option<Rc<dyn Node>> {
-    PRESENT.with(|present| present.borrow().clone())
+pub(crate) fn current_node() -> Option<Rc<dyn Node>> {
+    CURRENT_NODE.with(|current| current.borrow().clone())
 }
 
 /// Gives a thread's tasks the cooperative budget that tokio assigns to each poll: after 128 immediately ready results,
@@ -117,7 +117,7 @@ pub fn with_budgets<T>(mut poll: impl FnMut() -> Option<T>) -> T {
 /// Returns the branch that `select!` polls first.
 #[doc(hidden)]
 pub fn first_branch(branches: u32) -> u32 {
-    match present() {
+    match current_node() {
         Some(node) => node.choose(branches),
         None => real::macros::support::thread_rng_n(branches),
     }

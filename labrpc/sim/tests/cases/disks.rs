@@ -29,7 +29,7 @@ fn synced_records_and_a_prefix_of_the_rest_survive() {
             let content = content(&sim);
             assert!(
                 [&b"1"[..], b"2", b"3", b"4", b"5"]
-                    .starts_with(&content.iter().map(|r| &r[..]).collect::<Vec<_>>())
+                    .starts_with(&content.iter().map(|record| &record[..]).collect::<Vec<_>>())
             );
             assert!(content.len() >= 2);
             kept.borrow_mut().insert(content.len());
@@ -59,7 +59,7 @@ fn an_interrupted_sync_guarantees_nothing() {
     let lost = (0..50)
         .filter(|seed| {
             let lost = Rc::new(std::cell::Cell::new(false));
-            let seen = lost.clone();
+            let observed = lost.clone();
             run(*seed, Options::default(), async move |sim| {
                 let host = sim.start(s(1).into());
                 let disk = host.disk();
@@ -67,7 +67,7 @@ fn an_interrupted_sync_guarantees_nothing() {
                 host.spawn(Box::pin(async move { disk.sync().await.unwrap() }));
                 sim.sleep(Duration::from_micros(400)).await;
                 sim.crash(s(1).into());
-                seen.set(content(&sim).is_empty());
+                observed.set(content(&sim).is_empty());
             });
             lost.get()
         })
@@ -99,12 +99,12 @@ fn every_crash_point_can_be_hit() {
             sim.crash_at_point(s(1).into(), point);
             let disk = host.disk();
             let reached = Rc::new(std::cell::Cell::new(0));
-            let passing = reached.clone();
+            let progress = reached.clone();
             host.spawn(Box::pin(async move {
                 for record in [b"1", b"2"] {
                     disk.write(record);
                     disk.sync().await.unwrap();
-                    passing.set(passing.get() + 1);
+                    progress.set(progress.get() + 1);
                 }
                 std::future::pending::<()>().await;
             }));

@@ -44,8 +44,8 @@ pub(crate) fn echo_world(sim: &Sim) -> Rc<Cell<u64>> {
 pub(crate) fn serve(sim: &Sim, server: Server) -> Rc<Cell<u64>> {
     let handled = Rc::new(Cell::new(0));
     let host = sim.start(server.into());
-    let echoing = EchoServer { host, handled: handled.clone() };
-    let handler = ServiceHandler::new(server.into(), Rc::new(|| None), echoing.serve());
+    let service = EchoServer { host, handled: handled.clone() };
+    let handler = ServiceHandler::new(server.into(), Rc::new(|| None), service.serve());
     sim.serve(server.into(), "echo", Rc::new(handler));
     handled
 }
@@ -75,7 +75,7 @@ where
     T: Future<Output = ()>,
 {
     let sim = Sim::new(seed, options);
-    let inside = sim.clone();
-    let (outcome, finished) = sim.run(async move { main(inside).await });
+    let world = sim.clone();
+    let (outcome, finished) = sim.run(async move { main(world).await });
     (outcome, finished.records)
 }

@@ -26,8 +26,8 @@ fn an_abandoned_timer_does_not_hide_a_deadlock() {
         drop(host.sleep_until(Duration::from_secs(500)));
         std::future::pending::<()>().await;
     });
-    let Outcome::Aborted(Abort::Deadlock(sentence)) = outcome else { panic!("{outcome:?}") };
-    assert!(sentence.starts_with("At 0.000 s"), "{sentence}");
+    let Outcome::Aborted(Abort::Deadlock(message)) = outcome else { panic!("{outcome:?}") };
+    assert!(message.starts_with("At 0.000 s"), "{message}");
 }
 
 #[test]
@@ -64,12 +64,15 @@ fn a_panic_reports_node_time_and_place() {
         }));
         sim.sleep(Duration::from_secs(1)).await;
     });
-    let Outcome::Aborted(Abort::Panic { node, t_ns, message, place }) = outcome else {
+    let Outcome::Aborted(Abort::Panic { node, t_ns, message, place: location }) = outcome else {
         panic!("{outcome:?}")
     };
     assert_eq!((node, t_ns, &message[..]), (Node::Server(s(2)), 3_000_000, "out of range"));
-    assert!(place.contains("endings.rs:"), "{place}");
-    assert_eq!(records.last().map(|r| r.event.clone()), Some(Event::RunEnd { records: 0, completed: false }));
+    assert!(location.contains("endings.rs:"), "{location}");
+    assert_eq!(
+        records.last().map(|record| record.event.clone()),
+        Some(Event::RunEnd { records: 0, completed: false })
+    );
 }
 
 #[test]
@@ -112,16 +115,16 @@ fn unimplemented_functions_are_reported() {
 #[test]
 fn a_watcher_stops_the_run_immediately() {
     let sim = labrpc_sim::Sim::new(1, Options::default());
-    let inside = sim.clone();
+    let world = sim.clone();
     sim.watch(|record| matches!(record.event, Event::ServerJoining { .. }));
     let (outcome, finished) = sim.run(async move {
-        let recorder = inside.start(s(1).into()).recorder().clone();
+        let recorder = world.start(s(1).into()).recorder().clone();
         recorder.record(Event::ServerStart { server_id: s(1) }, None, None);
         recorder.record(Event::ServerJoining { server_id: s(1) }, None, None);
         recorder.record(Event::ServerJoined { server_id: s(1) }, None, None);
     });
     assert_eq!(outcome, Outcome::Stopped);
-    let actions: Vec<_> = finished.records.iter().map(|r| r.event.action().name()).collect();
+    let actions: Vec<_> = finished.records.iter().map(|record| record.event.action().name()).collect();
     assert_eq!(actions, ["ServerStart", "ServerJoining", "RunEnd"]);
 }
 

@@ -31,11 +31,11 @@ fn a_slow_link_queues_messages() {
         // 1,000 bytes per millisecond.
         sim.links(&Link::reliable().with_fixed_delay(2).megabits(8));
         let text = "x".repeat(10_000);
-        let (one, two) = futures::join!(call(&sim, &text, 0), call(&sim, &text, 0));
-        assert!(one.is_some() && two.is_some());
-        let taken = sim.now().as_millis();
+        let (first, second) = futures::join!(call(&sim, &text, 0), call(&sim, &text, 0));
+        assert!(first.is_some() && second.is_some());
+        let elapsed = sim.now().as_millis();
         // 10 ms for each request, 10 ms for the second reply, whose link is free by then, and 4 ms of delay.
-        assert_eq!(taken, 34);
+        assert_eq!(elapsed, 34);
     });
 }
 
@@ -45,35 +45,39 @@ fn reliable_links_take_one_to_two_milliseconds() {
         events(seed, async |sim| {
             echo_world(&sim);
             call(&sim, "x", 0).await;
-            let taken = sim.now();
-            assert!(taken >= Duration::from_millis(2) && taken <= Duration::from_millis(4), "{taken:?}");
+            let elapsed = sim.now();
+            assert!(
+                elapsed >= Duration::from_millis(2) && elapsed <= Duration::from_millis(4),
+                "{elapsed:?}"
+            );
         });
     }
 }
 
 #[test]
 fn requests_and_replies_are_lost_separately() {
-    let (mut unheard, mut unanswered) = (0, 0);
+    let mut lost_requests = 0;
+    let mut lost_replies = 0;
     for seed in 0..300 {
         let handled = std::rc::Rc::new(std::cell::Cell::new((0, false)));
-        let seen = handled.clone();
+        let observed = handled.clone();
         events(seed, async move |sim| {
             let count = echo_world(&sim);
             sim.links(&Link { lose_requests: 300, lose_replies: 300, ..Link::reliable() });
             let answered = call(&sim, "x", 0).await.is_some();
-            seen.set((count.get(), answered));
+            observed.set((count.get(), answered));
         });
         match handled.get() {
-            (0, false) => unheard += 1,
-            (1, false) => unanswered += 1,
+            (0, false) => lost_requests += 1,
+            (1, false) => lost_replies += 1,
             (1, true) => {}
             other => panic!("{other:?}"),
         }
     }
     // 30% of requests are lost, and 30% of the replies to the 70% that arrive. The tolerance is four standard
     // deviations.
-    assert!((58..=122).contains(&unheard), "{unheard}");
-    assert!((35..=92).contains(&unanswered), "{unanswered}");
+    assert!((58..=122).contains(&lost_requests), "{lost_requests}");
+    assert!((35..=92).contains(&lost_replies), "{lost_replies}");
 }
 
 #[test]
@@ -93,16 +97,17 @@ fn late_replies_overtake_each_other() {
     let reordered = (0..50)
         .filter(|seed| {
             let order = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
-            let seen = order.clone();
+            let observed = order.clone();
             events(*seed, async move |sim| {
                 echo_world(&sim);
                 sim.links(&Link::reordering());
                 let host = sim.start(Node::Client(1));
                 for n in 0..10 {
-                    let (sim, seen) = (sim.clone(), seen.clone());
+                    let sim = sim.clone();
+                    let observed = observed.clone();
                     host.spawn(Box::pin(async move {
                         call(&sim, &n.to_string(), 0).await;
-                        seen.borrow_mut().push(n);
+                        observed.borrow_mut().push(n);
                     }));
                 }
                 sim.sleep(Duration::from_secs(3)).await;
@@ -137,7 +142,9 @@ fn one_direction_can_be_cut() {
     assert!(events.contains(&Event::Cut { from: s(2), to: s(1) }));
     assert!(events.contains(&Event::Heal { from: s(2), to: s(1) }));
     let lost = |from, to| {
-        events.iter().any(|e| matches!(e, Event::Lost { from: f, to: t, .. } if (*f, *t) == (from, to)))
+        events
+            .iter()
+            .any(|event| matches!(event, Event::Lost { from: f, to: t, .. } if (*f, *t) == (from, to)))
     };
     assert!(lost(s(2), s(1)) && lost(s(1), s(2)));
 }
@@ -148,9 +155,9 @@ fn a_cut_loses_messages_in_transit() {
         let handled = echo_world(&sim);
         sim.links(&Link::reliable().with_fixed_delay(50));
         let host = sim.start(Node::Client(1));
-        let calling = sim.clone();
+        let caller = sim.clone();
         host.spawn(Box::pin(async move {
-            assert_eq!(call(&calling, "x", 0).await, None);
+            assert_eq!(call(&caller, "x", 0).await, None);
         }));
         sim.sleep(Duration::from_millis(20)).await;
         sim.cut(s(1), s(2));
@@ -164,14 +171,14 @@ fn failures_can_be_reported_after_seven_seconds() {
     let slow = (0..50)
         .filter(|seed| {
             let slow = std::rc::Rc::new(std::cell::Cell::new(false));
-            let seen = slow.clone();
+            let observed = slow.clone();
             events(*seed, async move |sim| {
                 echo_world(&sim);
                 sim.links(&Link::reliable().long_delays());
                 sim.cut(s(1), s(2));
                 assert_eq!(call(&sim, "x", 0).await, None);
                 assert!(sim.now() <= Duration::from_secs(7));
-                seen.set(sim.now() > Duration::from_secs(1));
+                observed.set(sim.now() > Duration::from_secs(1));
             });
             slow.get()
         })
@@ -183,12 +190,12 @@ fn failures_can_be_reported_after_seven_seconds() {
 fn partitions_separate_groups_and_heal() {
     events(1, async |sim| {
         echo_world(&sim);
-        let all = [s(1), s(2)];
-        sim.partition(&all, &[&[s(1)], &[s(2)]]);
+        let servers = [s(1), s(2)];
+        sim.partition(&servers, &[&[s(1)], &[s(2)]]);
         assert_eq!(call(&sim, "x", 0).await, None);
-        sim.heal_all(&all);
+        sim.heal_all(&servers);
         assert!(call(&sim, "x", 0).await.is_some());
-        sim.isolate(s(2), &all);
+        sim.isolate(s(2), &servers);
         assert_eq!(call(&sim, "x", 0).await, None);
     });
 }
@@ -211,7 +218,8 @@ fn rpcs_and_bytes_are_counted_without_stamps() {
 fn a_held_message_arrives_when_it_is_released_even_over_a_cut_link() {
     for is_reply in [false, true] {
         events(1, async move |sim| {
-            let (handled, latch) = (echo_world(&sim), Latch::default());
+            let handled = echo_world(&sim);
+            let latch = Latch::default();
             let held = latch.clone();
             sim.intercept(move |message| {
                 (message.kind.is_reply == is_reply).then(|| Handling::Hold(held.clone()))
@@ -237,7 +245,8 @@ fn a_plan_can_leave_out_a_repeated_request() {
     for (losses, expected) in [(None, 2), (Some([].into()), 1)] {
         let options = Options { plan: Plan { losses, ..Plan::default() }, ..Options::default() };
         run(1, options, async move |sim| {
-            let (handled, latch) = (echo_world(&sim), Latch::default());
+            let handled = echo_world(&sim);
+            let latch = Latch::default();
             let held = latch.clone();
             sim.intercept(move |_| Some(Handling::Repeat(held.clone())));
             assert!(call(&sim, "twice", 0).await.is_some());

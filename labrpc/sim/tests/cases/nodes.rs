@@ -11,9 +11,10 @@ use std::time::Duration;
 #[test]
 fn a_crash_kills_every_task_of_the_node_and_no_other() {
     run(1, Options::default(), async |sim| {
-        let (one, two) = (sim.start(s(1).into()), sim.start(s(2).into()));
+        let first = sim.start(s(1).into());
+        let second = sim.start(s(2).into());
         let ticks = Rc::new([Cell::new(0), Cell::new(0)]);
-        for (index, host) in [one.clone(), two].into_iter().enumerate() {
+        for (index, host) in [first.clone(), second].into_iter().enumerate() {
             let ticks = ticks.clone();
             host.clone().spawn(Box::pin(async move {
                 let inner = host.clone();
@@ -32,8 +33,8 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
         assert_eq!((ticks[0].get(), ticks[1].get()), (5, 15));
         assert!(!sim.is_up(s(1).into()) && sim.is_up(s(2).into()));
         // A dead incarnation's host does nothing.
-        one.spawn(Box::pin(async { panic!("a crashed node runs") }));
-        one.recorder().record(Event::ServerStart { server_id: s(1) }, None, None);
+        first.spawn(Box::pin(async { panic!("a crashed node runs") }));
+        first.recorder().record(Event::ServerStart { server_id: s(1) }, None, None);
         sim.sleep(Duration::from_millis(1)).await;
     });
 }
@@ -42,10 +43,10 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
 fn a_crash_fails_calls_in_flight() {
     run(1, Options::default(), async |sim| {
         let handled = echo_world(&sim);
-        let crashing = sim.clone();
+        let crasher = sim.clone();
         sim.start(labrpc::schema::Node::Client(1)).spawn(Box::pin(async move {
-            crashing.sleep(Duration::from_millis(50)).await;
-            crashing.crash(s(2).into());
+            crasher.sleep(Duration::from_millis(50)).await;
+            crasher.crash(s(2).into());
         }));
         assert_eq!(call(&sim, "x", 1_000).await, None);
         assert_eq!(handled.get(), 1);
@@ -80,12 +81,13 @@ fn each_incarnation_is_numbered_and_resets_stamps() {
             sim.crash(s(1).into());
         }
     });
-    let stamps: Vec<Stamp> = records.iter().map(|r| r.at).filter(|at| at.node == s(1).into()).collect();
+    let stamps: Vec<Stamp> =
+        records.iter().map(|record| record.at).filter(|at| at.node == s(1).into()).collect();
     let expected = [(1, 1), (1, 2), (2, 1), (2, 2)].map(|(inc, seq)| Stamp { node: s(1).into(), inc, seq });
     assert_eq!(stamps, expected);
-    let crashes = records.iter().filter(|r| r.event == Event::Crash { server_id: s(1) }).count();
+    let crashes = records.iter().filter(|record| record.event == Event::Crash { server_id: s(1) }).count();
     assert_eq!(crashes, 2);
-    let last = records.last().map(|r| r.event.clone());
+    let last = records.last().map(|record| record.event.clone());
     assert_eq!(last, Some(Event::RunEnd { records: 6, completed: true }));
 }
 
@@ -107,11 +109,12 @@ fn a_paused_server_resumes_with_late_timers() {
         let handled = echo_world(&sim);
         let host = sim.start(s(3).into());
         let ticks = Rc::new(Cell::new(0));
-        let (counting, inner) = (ticks.clone(), host.clone());
+        let counter = ticks.clone();
+        let inner = host.clone();
         host.spawn(Box::pin(async move {
             loop {
                 inner.sleep_until(inner.now() + Duration::from_millis(10)).await;
-                counting.set(counting.get() + 1);
+                counter.set(counter.get() + 1);
             }
         }));
         sim.sleep(Duration::from_millis(25)).await;
@@ -119,7 +122,7 @@ fn a_paused_server_resumes_with_late_timers() {
         sim.pause(s(3));
         sim.pause(s(2));
         let waiting = call(&sim, "x", 5);
-        let resuming = async {
+        let resume = async {
             sim.sleep(Duration::from_millis(100)).await;
             assert_eq!((handled.get(), ticks.get()), (0, 2), "messages arrive and wait");
             sim.resume(s(2));
@@ -131,7 +134,7 @@ fn a_paused_server_resumes_with_late_timers() {
                 "an overdue timer fires once, and the next one is set relative to now"
             );
         };
-        let (answer, ()) = futures::future::join(waiting, resuming).await;
+        let (answer, ()) = futures::future::join(waiting, resume).await;
         assert_eq!((answer.as_deref(), handled.get()), (Some("x"), 1));
         // A crash ends both the incarnation and the pause.
         sim.pause(s(2));

@@ -19,11 +19,11 @@ fn only(numbers: &[u64]) -> Option<BTreeSet<u64>> {
 
 /// Runs every kind of fault. Returns the run's events and its list of faults.
 fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
-    let trouble: Rc<RefCell<FaultLog>> = Rc::default();
-    let suffered = trouble.clone();
+    let fault_log: Rc<RefCell<FaultLog>> = Rc::default();
+    let shared_log = fault_log.clone();
     let records = run(1, options_with(plan), async move |sim| {
-        let all = [s(1), s(2), s(3)];
-        all.iter().for_each(|server| drop(sim.start((*server).into())));
+        let servers = [s(1), s(2), s(3)];
+        servers.iter().for_each(|server| drop(sim.start((*server).into())));
         sim.crash(s(1).into());
         sim.start(s(1).into());
         sim.sleep(Duration::from_millis(1)).await;
@@ -32,10 +32,10 @@ fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
         // Two cuts at the same instant count as one fault, and a partition heals the links that it does not cut.
         sim.cut(s(1), s(2));
         sim.cut(s(1), s(3));
-        sim.partition(&all, &[&[s(1), s(2)]]);
-        sim.heal_all(&all);
-        sim.isolate(s(3), &all);
-        sim.heal_all(&all);
+        sim.partition(&servers, &[&[s(1), s(2)]]);
+        sim.heal_all(&servers);
+        sim.isolate(s(3), &servers);
+        sim.heal_all(&servers);
         sim.link(s(1).into(), s(2).into(), |link| *link = Link::unreliable());
         // Healing is not numbered.
         sim.link(s(1).into(), s(2).into(), |link| *link = Link::reliable());
@@ -43,16 +43,16 @@ fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
         sim.delete(s(3).into());
         // A fault with no effect still gets a number.
         sim.crash(s(3).into());
-        *suffered.borrow_mut() = sim.fault_log();
+        *shared_log.borrow_mut() = sim.fault_log();
     });
-    (records.into_iter().map(|record| record.event).collect(), trouble.take())
+    (records.into_iter().map(|record| record.event).collect(), fault_log.take())
 }
 
 #[test]
 fn faults_are_numbered_and_listed() {
-    let (_, trouble) = faults(Plan::default());
-    let listed: Vec<(u64, &str)> =
-        trouble.faults.iter().map(|fault| (fault.number, fault.what.as_str())).collect();
+    let (_, fault_log) = faults(Plan::default());
+    let actual: Vec<(u64, &str)> =
+        fault_log.faults.iter().map(|fault| (fault.number, fault.what.as_str())).collect();
     let expected = [
         (1, "crash s1"),
         (2, "pause s2"),
@@ -63,31 +63,33 @@ fn faults_are_numbered_and_listed() {
         (7, "crash s2, which keeps 3 unsynced records"),
         (8, "crash s3 and erase its disk"),
     ];
-    assert_eq!(listed, expected);
+    assert_eq!(actual, expected);
 }
 
 #[test]
 fn plans_select_faults() {
-    let whole = faults(Plan::default()).0;
-    let all: Vec<u64> = (1..=9).collect();
-    assert_eq!(faults(Plan { faults: only(&all), ..Plan::default() }).0, whole);
+    let baseline = faults(Plan::default()).0;
+    let numbers: Vec<u64> = (1..=9).collect();
+    assert_eq!(faults(Plan { faults: only(&numbers), ..Plan::default() }).0, baseline);
     for number in 1..=8 {
-        let (_, trouble) = faults(Plan { faults: only(&[number]), ..Plan::default() });
-        let made: Vec<u64> = trouble.faults.iter().map(|fault| fault.number).collect();
-        assert_eq!(made, [number]);
+        let (_, fault_log) = faults(Plan { faults: only(&[number]), ..Plan::default() });
+        let injected: Vec<u64> = fault_log.faults.iter().map(|fault| fault.number).collect();
+        assert_eq!(injected, [number]);
     }
-    let (none, trouble) = faults(Plan { faults: only(&[]), ..Plan::default() });
-    assert_eq!(trouble, FaultLog::default());
+    let (without_faults, fault_log) = faults(Plan { faults: only(&[]), ..Plan::default() });
+    assert_eq!(fault_log, FaultLog::default());
     // The plan skipped s1's crash, so its incarnation ends only when the test restarts it.
-    let [Event::Crash { server_id }, Event::RunEnd { .. }] = &none[..] else { panic!("{none:?}") };
+    let [Event::Crash { server_id }, Event::RunEnd { .. }] = &without_faults[..] else {
+        panic!("{without_faults:?}")
+    };
     assert_eq!(*server_id, s(1));
 }
 
 #[test]
 fn plans_do_not_change_what_crashes_lose() {
-    let left = |plan| {
-        let left: Rc<Cell<usize>> = Rc::default();
-        let to = left.clone();
+    let surviving = |plan| {
+        let surviving: Rc<Cell<usize>> = Rc::default();
+        let shared = surviving.clone();
         run(7, options_with(plan), async move |sim| {
             sim.start(s(1).into());
             sim.crash(s(1).into());
@@ -96,13 +98,13 @@ fn plans_do_not_change_what_crashes_lose() {
                 disk.write(&[n]);
             }
             sim.crash(s(1).into());
-            to.set(sim.start(s(1).into()).disk().read().unwrap().len());
+            shared.set(sim.start(s(1).into()).disk().read().unwrap().len());
         });
-        left.get()
+        surviving.get()
     };
-    let whole = left(Plan::default());
-    assert!(whole < 100);
-    assert_eq!(left(Plan { faults: only(&[1, 2]), ..Plan::default() }), whole);
+    let baseline = surviving(Plan::default());
+    assert!(baseline < 100);
+    assert_eq!(surviving(Plan { faults: only(&[1, 2]), ..Plan::default() }), baseline);
 }
 
 #[test]
@@ -114,9 +116,9 @@ fn a_server_loses_nothing_if_its_crash_is_skipped() {
                 disk.write(&[n]);
             }
             sim.crash_keeping(s(1).into(), 2);
-            let again = sim.start(s(1).into());
-            assert_eq!(again.disk().read().unwrap().len(), kept);
-            assert_eq!(again.recorder().node(), Node::from(s(1)));
+            let restarted = sim.start(s(1).into());
+            assert_eq!(restarted.disk().read().unwrap().len(), kept);
+            assert_eq!(restarted.recorder().node(), Node::from(s(1)));
         });
     }
 }
@@ -124,7 +126,7 @@ fn a_server_loses_nothing_if_its_crash_is_skipped() {
 /// Calls a service over a network that loses, duplicates and delays messages. Returns the results and the losses.
 fn calls(plan: Plan) -> (String, FaultLog) {
     let result: Rc<RefCell<(String, FaultLog)>> = Rc::default();
-    let to = result.clone();
+    let shared = result.clone();
     run(3, options_with(plan), async move |sim| {
         let handled = echo_world(&sim);
         sim.links(
@@ -136,26 +138,32 @@ fn calls(plan: Plan) -> (String, FaultLog) {
             text.push_str(&format!("{n} {answer:?} {:?}\n", sim.now()));
         }
         text.push_str(&format!("handled {}", handled.get()));
-        *to.borrow_mut() = (text, sim.fault_log());
+        *shared.borrow_mut() = (text, sim.fault_log());
     });
     result.take()
 }
 
 #[test]
 fn plans_select_losses() {
-    let (whole, trouble) = calls(Plan::default());
-    let all: Vec<u64> = trouble.losses.iter().map(|loss| loss.number).collect();
-    assert!(all.len() > 10 && all == (1..=all.len() as u64).collect::<Vec<_>>(), "{all:?}");
-    let kinds: BTreeSet<&str> = trouble.losses.iter().map(|loss| loss.action).collect();
+    let (baseline, fault_log) = calls(Plan::default());
+    let numbers: Vec<u64> = fault_log.losses.iter().map(|loss| loss.number).collect();
+    assert!(numbers.len() > 10 && numbers == (1..=numbers.len() as u64).collect::<Vec<_>>(), "{numbers:?}");
+    let kinds: BTreeSet<&str> = fault_log.losses.iter().map(|loss| loss.action).collect();
     let expected = ["delay a reply", "lose a reply", "lose a request", "repeat a request"];
     assert_eq!(kinds, BTreeSet::from(expected));
-    assert_eq!(calls(Plan { losses: only(&all), ..Plan::default() }).0, whole);
-    let (none, spared) = calls(Plan { losses: only(&[]), ..Plan::default() });
-    assert!(spared.losses.is_empty() && !none.contains("None") && none.ends_with("handled 40"), "{none}");
+    assert_eq!(calls(Plan { losses: only(&numbers), ..Plan::default() }).0, baseline);
+    let (without_faults, empty_log) = calls(Plan { losses: only(&[]), ..Plan::default() });
+    assert!(
+        empty_log.losses.is_empty()
+            && !without_faults.contains("None")
+            && without_faults.ends_with("handled 40"),
+        "{without_faults}"
+    );
     // Nothing changes before the first skipped loss.
-    let (most, _) = calls(Plan { losses: only(&all[..5]), ..Plan::default() });
-    let same = whole.lines().zip(most.lines()).take_while(|(one, other)| one == other).count();
-    assert!(same > 3 && most != whole, "{same}");
+    let (partial, _) = calls(Plan { losses: only(&numbers[..5]), ..Plan::default() });
+    let common_lines =
+        baseline.lines().zip(partial.lines()).take_while(|(first, other)| first == other).count();
+    assert!(common_lines > 3 && partial != baseline, "{common_lines}");
 }
 
 #[test]
@@ -177,13 +185,14 @@ fn idle_clients_never_run_and_waits_are_short() {
         serve(&sim, s(1));
         let ticks = Rc::new([Cell::new(0), Cell::new(0)]);
         for client in 1..=2u32 {
-            let (host, ticks) = (sim.start(Node::Client(client)), ticks.clone());
+            let host = sim.start(Node::Client(client));
+            let ticks = ticks.clone();
             let inner = host.clone();
             host.spawn(Box::pin(async move {
                 loop {
                     inner.sleep_until(inner.now() + Duration::from_millis(3)).await;
-                    let own = &ticks[client as usize - 1];
-                    own.set(own.get() + 1);
+                    let counter = &ticks[client as usize - 1];
+                    counter.set(counter.get() + 1);
                 }
             }));
         }

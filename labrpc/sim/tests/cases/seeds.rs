@@ -10,8 +10,8 @@ use std::time::Duration;
 
 /// Returns a short, busy run as text: what happened, and when.
 fn transcript(seed: u64) -> String {
-    let story: Rc<RefCell<String>> = Rc::default();
-    let to = story.clone();
+    let transcript: Rc<RefCell<String>> = Rc::default();
+    let shared = transcript.clone();
     let records = run(seed, Options::default(), async move |sim| {
         echo_world(&sim);
         sim.links(
@@ -20,19 +20,19 @@ fn transcript(seed: u64) -> String {
         for n in 0..20u64 {
             let answer = call(&sim, &n.to_string(), n).await;
             let line = format!("{n} {answer:?} at {:?}\n", sim.now());
-            to.borrow_mut().push_str(&line);
+            shared.borrow_mut().push_str(&line);
         }
     });
-    format!("{}{records:?}", story.take())
+    format!("{}{records:?}", transcript.take())
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run_on_any_thread() {
     for seed in 0..20 {
-        let here = transcript(seed);
-        let there = std::thread::spawn(move || transcript(seed)).join().unwrap();
-        assert_eq!(here, there, "seed {seed}");
-        assert_ne!(here, transcript(seed + 1000), "seeds {seed} and {}", seed + 1000);
+        let local = transcript(seed);
+        let on_other_thread = std::thread::spawn(move || transcript(seed)).join().unwrap();
+        assert_eq!(local, on_other_thread, "seed {seed}");
+        assert_ne!(local, transcript(seed + 1000), "seeds {seed} and {}", seed + 1000);
     }
 }
 
@@ -61,8 +61,8 @@ fn first_random_numbers_can_be_equal_on_all_nodes() {
             let equal = draws();
             assert!(equal.iter().all(|draw| *draw == equal[0]));
         }
-        let differing = draws();
-        assert!(differing[0] != differing[1] && differing[1] != differing[2]);
+        let distinct = draws();
+        assert!(distinct[0] != distinct[1] && distinct[1] != distinct[2]);
     });
 }
 
@@ -82,9 +82,10 @@ fn simultaneous_events_keep_their_order() {
         let order: Rc<RefCell<Vec<u8>>> = Rc::default();
         let host = sim.start(s(1).into());
         for n in 0..10 {
-            let (order, sleeping) = (order.clone(), host.clone());
+            let order = order.clone();
+            let sleeper = host.clone();
             host.spawn(Box::pin(async move {
-                sleeping.sleep_until(Duration::from_millis(5)).await;
+                sleeper.sleep_until(Duration::from_millis(5)).await;
                 order.borrow_mut().push(n);
             }));
         }
@@ -97,11 +98,11 @@ fn simultaneous_events_keep_their_order() {
 fn vector_clocks_are_optional() {
     let options = Options { clocks: true, ..Options::default() };
     let records = run(1, options, async |sim| {
-        let one = sim.start(s(1).into()).recorder().clone();
-        let two = sim.start(s(2).into()).recorder().clone();
-        let sent = one.record(Event::ServerStart { server_id: s(1) }, None, None);
-        two.record(Event::ServerStart { server_id: s(2) }, None, None);
-        two.record(Event::ServerJoining { server_id: s(2) }, None, Some(sent));
+        let first = sim.start(s(1).into()).recorder().clone();
+        let second = sim.start(s(2).into()).recorder().clone();
+        let sent = first.record(Event::ServerStart { server_id: s(1) }, None, None);
+        second.record(Event::ServerStart { server_id: s(2) }, None, None);
+        second.record(Event::ServerJoining { server_id: s(2) }, None, Some(sent));
     });
     let clock = records[2].clock.clone().unwrap();
     assert_eq!(clock, [(s(1).into(), 1), (s(2).into(), 2)]);

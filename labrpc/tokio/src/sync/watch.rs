@@ -1,7 +1,7 @@
 //! A channel that keeps only its latest value. It wraps tokio's, but in a simulation, receivers wake in the order in
 //! which they started waiting.
 
-use crate::world::present;
+use crate::world::current_node;
 use real::sync::Notify;
 use real::sync::watch as real_watch;
 use std::pin::pin;
@@ -12,31 +12,31 @@ pub use real_watch::{Ref, error};
 /// Creates a channel that contains `init`.
 pub fn channel<T>(init: T) -> (Sender<T>, Receiver<T>) {
     let (sender, receiver) = real_watch::channel(init);
-    let news = News::default();
-    let receiver = Receiver { inner: receiver, news: news.0.clone() };
-    (Sender { inner: sender, news }, receiver)
+    let notifier = Notifier::default();
+    let receiver = Receiver { inner: receiver, notifier: notifier.0.clone() };
+    (Sender { inner: sender, notifier }, receiver)
 }
 
 /// The sending half of the channel.
-// `inner` comes first, so that it is dropped before `news` wakes the receivers.
+// `inner` comes first, so that it is dropped before `notifier` wakes the receivers.
 #[derive(Debug)]
 pub struct Sender<T> {
     inner: real_watch::Sender<T>,
-    news: News,
+    notifier: Notifier,
 }
 
 /// The receiving half of the channel.
 #[derive(Debug, Clone)]
 pub struct Receiver<T> {
     inner: real_watch::Receiver<T>,
-    news: Arc<Notify>,
+    notifier: Arc<Notify>,
 }
 
 /// In a simulation, wakes the receivers on each new value, and also on drop because that may close the channel.
 #[derive(Debug, Default)]
-struct News(Arc<Notify>);
+struct Notifier(Arc<Notify>);
 
-impl Drop for News {
+impl Drop for Notifier {
     fn drop(&mut self) {
         self.0.notify_waiters();
     }
@@ -53,15 +53,15 @@ impl<T> Sender<T> {
     /// # Errors
     /// Returns the value as an error if there are no receivers.
     pub fn send(&self, value: T) -> Result<(), error::SendError<T>> {
-        let sent = self.inner.send(value);
-        self.news.0.notify_waiters();
-        sent
+        let result = self.inner.send(value);
+        self.notifier.0.notify_waiters();
+        result
     }
 
     /// Modifies the value in place, and notifies every receiver.
     pub fn send_modify<F: FnOnce(&mut T)>(&self, modify: F) {
         self.inner.send_modify(modify);
-        self.news.0.notify_waiters();
+        self.notifier.0.notify_waiters();
     }
 
     /// Modifies the value in place, and notifies every receiver if `modify` returns true. Returns the result of
@@ -69,16 +69,16 @@ impl<T> Sender<T> {
     pub fn send_if_modified<F: FnOnce(&mut T) -> bool>(&self, modify: F) -> bool {
         let modified = self.inner.send_if_modified(modify);
         if modified {
-            self.news.0.notify_waiters();
+            self.notifier.0.notify_waiters();
         }
         modified
     }
 
     /// Sets the value, notifies every receiver, and returns the previous value.
     pub fn send_replace(&self, value: T) -> T {
-        let former = self.inner.send_replace(value);
-        self.news.0.notify_waiters();
-        former
+        let previous = self.inner.send_replace(value);
+        self.notifier.0.notify_waiters();
+        previous
     }
 
     /// Borrows the value. It cannot be set while it is borrowed.
@@ -98,7 +98,7 @@ impl<T> Sender<T> {
 
     /// Creates a receiver, which has already seen the current value.
     pub fn subscribe(&self) -> Receiver<T> {
-        Receiver { inner: self.inner.subscribe(), news: self.news.0.clone() }
+        Receiver { inner: self.inner.subscribe(), notifier: self.notifier.0.clone() }
     }
 
     /// Returns the number of receivers.
@@ -119,7 +119,7 @@ impl<T> Sender<T> {
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        Sender { inner: self.inner.clone(), news: News(self.news.0.clone()) }
+        Sender { inner: self.inner.clone(), notifier: Notifier(self.notifier.0.clone()) }
     }
 }
 
@@ -168,35 +168,35 @@ impl<T> Receiver<T> {
     /// # Errors
     /// Returns an error if all senders have been dropped and there is no unseen value.
     pub async fn changed(&mut self) -> Result<(), error::RecvError> {
-        if present().is_none() {
+        if current_node().is_none() {
             return self.inner.changed().await;
         }
         loop {
-            let mut news = pin!(self.news.notified());
-            news.as_mut().enable();
+            let mut notified = pin!(self.notifier.notified());
+            notified.as_mut().enable();
             if self.inner.borrow().has_changed() {
                 self.inner.mark_unchanged();
                 return Ok(());
             }
             self.inner.has_changed()?;
-            news.await;
+            notified.await;
         }
     }
 
-    /// Waits until `wanted` returns true for the value, and marks it as seen. Cancel-safe.
+    /// Waits until `predicate` returns true for the value, and marks it as seen. Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if all senders have been dropped and `wanted` returns false for the last value.
+    /// Returns an error if all senders have been dropped and `predicate` returns false for the last value.
     pub async fn wait_for(
         &mut self,
-        mut wanted: impl FnMut(&T) -> bool,
+        mut predicate: impl FnMut(&T) -> bool,
     ) -> Result<Ref<'_, T>, error::RecvError> {
-        if present().is_none() {
-            return self.inner.wait_for(wanted).await;
+        if current_node().is_none() {
+            return self.inner.wait_for(predicate).await;
         }
         let mut closed = None;
         // A simulation has only one thread, so the value cannot change between this check and the `borrow` below.
-        while !wanted(&self.inner.borrow_and_update()) {
+        while !predicate(&self.inner.borrow_and_update()) {
             if let Some(closed) = closed {
                 return Err(closed);
             }

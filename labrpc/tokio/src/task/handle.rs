@@ -71,19 +71,19 @@ impl<T> Slot<T> {
 }
 
 /// Held by the task. If the task is dropped early, this notifies its handle.
-struct Unfinished<T>(Rc<Slot<T>>);
+struct CancelGuard<T>(Rc<Slot<T>>);
 
-impl<T> Drop for Unfinished<T> {
+impl<T> Drop for CancelGuard<T> {
     fn drop(&mut self) {
         self.0.finish(Err(JoinError::CANCELLED));
     }
 }
 
 /// Stores `waker`, unless the stored one wakes the same task.
-fn store(place: &RefCell<Option<Waker>>, waker: &Waker) {
-    let mut place = place.borrow_mut();
-    if !place.as_ref().is_some_and(|kept| kept.will_wake(waker)) {
-        *place = Some(waker.clone());
+fn store(slot: &RefCell<Option<Waker>>, waker: &Waker) {
+    let mut slot = slot.borrow_mut();
+    if !slot.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
+        *slot = Some(waker.clone());
     }
 }
 
@@ -94,10 +94,10 @@ where
     F::Output: 'static,
 {
     let slot = Slot::new();
-    let unfinished = Unfinished(slot.clone());
+    let guard = CancelGuard(slot.clone());
     node.spawn(Box::pin(async move {
-        let result = run(future, &unfinished.0.control).await;
-        unfinished.0.finish(result);
+        let result = run(future, &guard.0.control).await;
+        guard.0.finish(result);
     }));
     JoinHandle(Task::Simulated(slot))
 }

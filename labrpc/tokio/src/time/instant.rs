@@ -3,7 +3,7 @@
 //! Invariants: within one run or process, instants compare and subtract consistently with the clock. Nothing prints the
 //! reading of a real clock.
 
-use crate::world::present;
+use crate::world::current_node;
 use std::cell::OnceCell;
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -15,7 +15,7 @@ use std::time::Duration;
 const BEGINNING: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// Represents "never", as in tokio.
-const FAR: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
+const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
 /// A point in time: virtual in a simulation, otherwise the reading of the monotonic clock. In a simulation, it is
 /// displayed as the time since the start of the run.
@@ -24,8 +24,8 @@ pub struct Instant(Duration);
 
 /// Returns the real instant that corresponds to [`BEGINNING`].
 fn beginning() -> std::time::Instant {
-    static BEGAN: OnceLock<std::time::Instant> = OnceLock::new();
-    *BEGAN.get_or_init(|| real::time::Instant::now().into_std())
+    static START: OnceLock<std::time::Instant> = OnceLock::new();
+    *START.get_or_init(|| real::time::Instant::now().into_std())
 }
 
 /// Returns the same moment as read from the system clock and from ours. In a simulation, this is the start of the run.
@@ -33,14 +33,14 @@ fn beginning() -> std::time::Instant {
 /// read a real clock.
 fn clock_pair() -> (std::time::Instant, Duration) {
     thread_local! {
-        static BEGAN: OnceCell<std::time::Instant> = const { OnceCell::new() };
+        static START: OnceCell<std::time::Instant> = const { OnceCell::new() };
     }
-    let began = |since: Duration| {
+    let start_before = |elapsed: Duration| {
         let now = std::time::Instant::now();
-        now.checked_sub(since).unwrap_or(now)
+        now.checked_sub(elapsed).unwrap_or(now)
     };
-    let system = match present() {
-        Some(node) => BEGAN.with(|moment| *moment.get_or_init(|| began(node.now()))),
+    let system = match current_node() {
+        Some(node) => START.with(|moment| *moment.get_or_init(|| start_before(node.now()))),
         None => beginning(),
     };
     (system, BEGINNING)
@@ -49,7 +49,7 @@ fn clock_pair() -> (std::time::Instant, Duration) {
 impl Instant {
     /// Returns the current instant.
     pub fn now() -> Instant {
-        match present() {
+        match current_node() {
             Some(node) => Instant(BEGINNING.saturating_add(node.now())),
             None => {
                 // Initialize the start time first, so that it is not later than now.
@@ -61,7 +61,7 @@ impl Instant {
 
     /// Returns an instant some decades from now, for deadlines that cannot be represented.
     pub(super) fn far_future() -> Instant {
-        Instant::now() + FAR
+        Instant::now() + FAR_FUTURE
     }
 
     /// Returns the time since the start of the run, or zero for an earlier instant.
@@ -77,10 +77,10 @@ impl Instant {
 
     /// Converts from a `std::time::Instant`.
     pub fn from_std(std: std::time::Instant) -> Instant {
-        let (system, here) = clock_pair();
+        let (system, ours) = clock_pair();
         Instant(match std.checked_duration_since(system) {
-            Some(after) => here.saturating_add(after),
-            None => here.saturating_sub(system - std),
+            Some(after) => ours.saturating_add(after),
+            None => ours.saturating_sub(system - std),
         })
     }
 
@@ -89,10 +89,10 @@ impl Instant {
     /// # Panics
     /// Panics if the system clock cannot represent this instant.
     pub fn into_std(self) -> std::time::Instant {
-        let (system, here) = clock_pair();
-        match self.0.checked_sub(here) {
+        let (system, ours) = clock_pair();
+        match self.0.checked_sub(ours) {
             Some(after) => system + after,
-            None => system - (here - self.0),
+            None => system - (ours - self.0),
         }
     }
 

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 /// A tick that is late by more than this counts as missed, as in tokio.
-const LATE: Duration = Duration::from_millis(5);
+const MAX_TICK_DELAY: Duration = Duration::from_millis(5);
 
 /// Ticks immediately, and then every `period`.
 ///
@@ -44,8 +44,9 @@ impl Interval {
     /// Works like [`Interval::tick`], for manually implemented futures.
     pub fn poll_tick(&mut self, cx: &mut Context<'_>) -> Poll<Instant> {
         ready!(self.delay.as_mut().poll(cx));
-        let (due, now) = (self.delay.deadline(), Instant::now());
-        let next = if now - due > LATE {
+        let due = self.delay.deadline();
+        let now = Instant::now();
+        let next = if now - due > MAX_TICK_DELAY {
             next_after_missed_tick(self.behavior, due, now, self.period)
         } else {
             later(due, self.period)
@@ -94,8 +95,13 @@ fn later(instant: Instant, duration: Duration) -> Instant {
     instant.checked_add(duration).unwrap_or_else(Instant::far_future)
 }
 
-fn next_after_missed_tick(how: MissedTickBehavior, due: Instant, now: Instant, period: Duration) -> Instant {
-    match how {
+fn next_after_missed_tick(
+    behavior: MissedTickBehavior,
+    due: Instant,
+    now: Instant,
+    period: Duration,
+) -> Instant {
+    match behavior {
         MissedTickBehavior::Burst => later(due, period),
         MissedTickBehavior::Delay => later(now, period),
         MissedTickBehavior::Skip => {

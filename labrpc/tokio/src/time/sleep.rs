@@ -3,7 +3,7 @@
 //! A simulated sleep sets its timer when it is first polled.
 
 use super::{Duration, Instant};
-use crate::world::{LocalBoxFuture, present};
+use crate::world::{LocalBoxFuture, current_node};
 use pin_project_lite::pin_project;
 use real::task::coop::poll_proceed;
 use std::fmt;
@@ -26,8 +26,8 @@ pub fn sleep(duration: Duration) -> Sleep {
 /// Panics on a real system outside a runtime.
 #[track_caller]
 pub fn sleep_until(deadline: Instant) -> Sleep {
-    let timer = match present() {
-        Some(_) => Timer::Simulated { wait: None, over: false },
+    let timer = match current_node() {
+        Some(_) => Timer::Simulated { wait: None, elapsed: false },
         None => Timer::Real { sleep: real::time::sleep_until(deadline.into_real()) },
     };
     Sleep { deadline, timer }
@@ -45,10 +45,10 @@ pin_project! {
 
 pin_project! {
     // Pinned in both cases, because tokio's own sleep must be.
-    #[project = TimerNow]
+    #[project = TimerProjection]
     enum Timer {
         Real { #[pin] sleep: real::time::Sleep },
-        Simulated { wait: Option<LocalBoxFuture<'static, ()>>, over: bool },
+        Simulated { wait: Option<LocalBoxFuture<'static, ()>>, elapsed: bool },
     }
 }
 
@@ -62,7 +62,7 @@ impl Sleep {
     pub fn is_elapsed(&self) -> bool {
         match &self.timer {
             Timer::Real { sleep } => sleep.is_elapsed(),
-            Timer::Simulated { over, .. } => *over || Instant::now() >= self.deadline,
+            Timer::Simulated { elapsed, .. } => *elapsed || Instant::now() >= self.deadline,
         }
     }
 
@@ -71,8 +71,8 @@ impl Sleep {
         let this = self.project();
         *this.deadline = deadline;
         match this.timer.project() {
-            TimerNow::Real { sleep } => sleep.reset(deadline.into_real()),
-            TimerNow::Simulated { wait, over } => (*wait, *over) = (None, false),
+            TimerProjection::Real { sleep } => sleep.reset(deadline.into_real()),
+            TimerProjection::Simulated { wait, elapsed } => (*wait, *elapsed) = (None, false),
         }
     }
 }
@@ -83,20 +83,20 @@ impl Future for Sleep {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = self.project();
         match this.timer.project() {
-            TimerNow::Real { sleep } => sleep.poll(cx),
-            TimerNow::Simulated { wait, over } => {
+            TimerProjection::Real { sleep } => sleep.poll(cx),
+            TimerProjection::Simulated { wait, elapsed } => {
                 // Like every tokio future, yield to other tasks once the cooperative budget is exhausted.
                 let budget = ready!(poll_proceed(cx));
-                if *over {
+                if *elapsed {
                     budget.made_progress();
                     return Poll::Ready(());
                 }
-                let begin = || {
-                    let node = present().expect("a simulated sleep is polled by its node's tasks");
+                let start_timer = || {
+                    let node = current_node().expect("a simulated sleep is polled by its node's tasks");
                     node.sleep_until(this.deadline.since_start())
                 };
-                ready!(wait.get_or_insert_with(begin).as_mut().poll(cx));
-                (*wait, *over) = (None, true);
+                ready!(wait.get_or_insert_with(start_timer).as_mut().poll(cx));
+                (*wait, *elapsed) = (None, true);
                 budget.made_progress();
                 Poll::Ready(())
             }

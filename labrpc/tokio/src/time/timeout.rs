@@ -67,11 +67,11 @@ impl<T: Future> Future for Timeout<T> {
             return Poll::Ready(Ok(value));
         }
         // Even if the future has used up its task's budget, the clock must still be checked.
-        let late = if had_budget && !has_budget_remaining() {
+        let expired = if had_budget && !has_budget_remaining() {
             Pin::new(&mut unconstrained(this.delay)).poll(cx)
         } else {
             this.delay.poll(cx)
         };
-        late.map(|()| Err(Elapsed(())))
+        expired.map(|()| Err(Elapsed(())))
     }
 }

@@ -7,7 +7,7 @@ use tokio::sync::{Barrier, watch};
 use tokio::task::{JoinSet, block_in_place, spawn_blocking, yield_now};
 use tokio::time::{Duration, Instant, interval, sleep, sleep_until, timeout};
 
-fn really<T>(main: impl Future<Output = T>) -> T {
+fn run_on_real_tokio<T>(main: impl Future<Output = T>) -> T {
     let runtime =
         real::runtime::Builder::new_current_thread().enable_time().build().expect("the runtime starts");
     real::task::LocalSet::new().block_on(&runtime, main)
@@ -15,7 +15,7 @@ fn really<T>(main: impl Future<Output = T>) -> T {
 
 #[test]
 fn tasks_are_tokios() {
-    really(async {
+    run_on_real_tokio(async {
         let handle = tokio::spawn(async {
             yield_now().await;
             Rc::new(1)
@@ -36,7 +36,7 @@ fn tasks_are_tokios() {
 
 #[test]
 fn a_panic_is_in_the_join_error() {
-    really(async {
+    run_on_real_tokio(async {
         let error = tokio::spawn(async { panic!("planted") }).await.expect_err("the task panics");
         assert!(error.is_panic() && error.to_string().contains("planted"), "{error}");
         assert_eq!(error.into_panic().downcast_ref(), Some(&"planted"));
@@ -45,27 +45,28 @@ fn a_panic_is_in_the_join_error() {
 
 #[test]
 fn blocking_work_runs_on_another_thread() {
-    let here = std::thread::current().id();
-    let there = really(async { spawn_blocking(|| std::thread::current().id()).await });
-    assert_ne!(there.expect("the task completes"), here);
+    let local = std::thread::current().id();
+    let remote = run_on_real_tokio(async { spawn_blocking(|| std::thread::current().id()).await });
+    assert_ne!(remote.expect("the task completes"), local);
 }
 
 #[test]
 #[should_panic(expected = "a node has only one thread")]
 fn there_is_no_other_thread_to_move_tasks_to() {
-    really(async { block_in_place(|| ()) });
+    run_on_real_tokio(async { block_in_place(|| ()) });
 }
 
 #[test]
 fn time_is_real() {
-    really(async {
-        let begin = Instant::now();
+    run_on_real_tokio(async {
+        let start = Instant::now();
         sleep(ms(2)).await;
-        sleep_until(begin).await;
-        assert!(begin.elapsed() >= ms(2));
+        sleep_until(start).await;
+        assert!(start.elapsed() >= ms(2));
         let mut interval = interval(ms(2));
-        assert!(interval.tick().await >= begin);
-        let (first, second) = (interval.tick().await, interval.tick().await);
+        assert!(interval.tick().await >= start);
+        let first = interval.tick().await;
+        let second = interval.tick().await;
         assert!(second - first >= ms(2));
         assert!(timeout(ms(1), pending::<()>()).await.is_err());
         assert_eq!(timeout(Duration::MAX, ready(1)).await, Ok(1));
@@ -77,18 +78,18 @@ fn time_is_real() {
 
 #[test]
 fn select_draws_by_itself_and_channels_work() {
-    really(async {
-        let mut won = [false; 2];
+    run_on_real_tokio(async {
+        let mut winners = [false; 2];
         // One of two branches wins each time. The probability that either branch never wins is 2^-199.
         for _ in 0..200 {
             tokio::select! {
-                () = ready(()) => won[0] = true,
-                () = ready(()) => won[1] = true,
+                () = ready(()) => winners[0] = true,
+                () = ready(()) => winners[1] = true,
             }
         }
-        assert_eq!(won, [true; 2]);
+        assert_eq!(winners, [true; 2]);
         let (sender, mut receiver) = watch::channel(0);
-        let waits = tokio::spawn(async move {
+        let waiter = tokio::spawn(async move {
             receiver.changed().await.expect("the sender exists");
             *receiver.wait_for(|value| *value == 2).await.expect("the value is sent")
         });
@@ -96,11 +97,11 @@ fn select_draws_by_itself_and_channels_work() {
             sender.send(value).expect("the receiver exists");
             yield_now().await;
         }
-        assert_eq!(waits.await.expect("the task completes"), 2);
+        assert_eq!(waiter.await.expect("the task completes"), 2);
         let barrier = Rc::new(Barrier::new(2));
         let other = barrier.clone();
-        let leads = tokio::spawn(async move { other.wait().await.is_leader() });
-        let here = barrier.wait().await.is_leader();
-        assert_ne!(leads.await.expect("the task completes"), here);
+        let is_leader = tokio::spawn(async move { other.wait().await.is_leader() });
+        let local = barrier.wait().await.is_leader();
+        assert_ne!(is_leader.await.expect("the task completes"), local);
     });
 }

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 /// Returns which of three branches, all of them ready, wins in each of 32 rounds.
 fn winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
-    let won = Rc::new(RefCell::new(Vec::new()));
-    let wins = won.clone();
+    let winners = Rc::new(RefCell::new(Vec::new()));
+    let shared_winners = winners.clone();
     let world = run_with(seed, async move {
         for _ in 0..32 {
             let winner = tokio::select! {
@@ -18,10 +18,10 @@ fn winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
                 number = ready(1) => number,
                 number = ready(2) => number,
             };
-            wins.borrow_mut().push(winner);
+            shared_winners.borrow_mut().push(winner);
         }
     });
-    (won.take(), world.drawn.take())
+    (winners.take(), world.drawn.take())
 }
 
 #[test]
@@ -35,13 +35,13 @@ fn the_node_determines_the_branch_order() {
     }
     // The test world's random numbers, computed by hand. They will differ if anything else draws a number.
     let mut state = 7_u32;
-    let by_hand: Vec<u32> = std::iter::repeat_with(|| {
+    let expected: Vec<u32> = std::iter::repeat_with(|| {
         state = state.wrapping_mul(2_654_435_761).wrapping_add(12_345);
         (state >> 16) % 3
     })
     .take(32)
     .collect();
-    assert_eq!(first, by_hand);
+    assert_eq!(first, expected);
 }
 
 #[test]
@@ -63,13 +63,13 @@ fn biased_select_polls_in_source_order() {
 fn select_supports_every_syntax() {
     run(async {
         // A disabled branch, and one whose pattern does not match.
-        let off = false;
-        let got = tokio::select! {
-            _ = ready(1), if off => "off",
+        let enabled = false;
+        let result = tokio::select! {
+            _ = ready(1), if enabled => "off",
             Some(_) = ready(None::<u8>) => "some",
             else => "else",
         };
-        assert_eq!(got, "else");
+        assert_eq!(result, "else");
         assert_eq!(tokio::select! { else => 1 }, 1);
         assert_eq!(tokio::select! { biased; else => 2, }, 2);
         // A single branch, blocks without commas, a mutable borrow in a branch, and control flow out of it.
@@ -107,9 +107,9 @@ fn a_future_polled_by_reference_resumes() {
             }
         }
         assert_eq!(ticks, 3);
-        let begin = Instant::now();
-        long.as_mut().reset(begin + ms(5));
+        let start = Instant::now();
+        long.as_mut().reset(start + ms(5));
         long.await;
-        assert_eq!(begin.elapsed(), ms(5));
+        assert_eq!(start.elapsed(), ms(5));
     });
 }

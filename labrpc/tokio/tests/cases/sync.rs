@@ -7,15 +7,17 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 
 /// Enough receivers to make a random order visible: tokio distributes them over eight lists.
-const MANY: usize = 24;
+const RECEIVERS: usize = 24;
 
 #[test]
 fn watch_receivers_wake_in_order() {
     run(async {
-        let (order, (sender, receiver)) = (log(), watch::channel(0));
+        let order = log();
+        let (sender, receiver) = watch::channel(0);
         let mut tasks = JoinSet::new();
-        for number in 0..MANY {
-            let (order, mut receiver) = (order.clone(), receiver.clone());
+        for number in 0..RECEIVERS {
+            let order = order.clone();
+            let mut receiver = receiver.clone();
             tasks.spawn(async move {
                 receiver.changed().await.expect("the sender exists");
                 order.borrow_mut().push(number);
@@ -32,7 +34,7 @@ fn watch_receivers_wake_in_order() {
         }
         drop(sender);
         tasks.join_all().await;
-        let expected: Vec<usize> = (0..3).flat_map(|_| 0..MANY).collect();
+        let expected: Vec<usize> = (0..3).flat_map(|_| 0..RECEIVERS).collect();
         assert_eq!(*order.borrow(), expected);
     });
 }
@@ -50,8 +52,9 @@ fn a_watch_keeps_the_last_value() {
         assert_eq!((*receiver.borrow_and_update(), sender.receiver_count()), (3, 1));
         receiver.mark_changed();
         receiver.changed().await.expect("the value counts as unseen");
-        let (second, late) = (sender.clone(), sender.subscribe());
-        assert!(second.same_channel(&sender) && late.same_channel(&receiver));
+        let second = sender.clone();
+        let subscriber = sender.subscribe();
+        assert!(second.same_channel(&sender) && subscriber.same_channel(&receiver));
         drop(sender);
         assert!(!receiver.is_closed() && second.sender_count() == 1);
         second.send(4).expect("there are receivers");
@@ -59,27 +62,30 @@ fn a_watch_keeps_the_last_value() {
         receiver.changed().await.expect("the last value is still new");
         assert!(receiver.changed().await.is_err() && receiver.wait_for(|value| *value == 5).await.is_err());
         assert_eq!(*receiver.wait_for(|value| *value == 4).await.expect("the value was sent"), 4);
-        let alone = watch::Sender::<u8>::default();
-        assert!(alone.is_closed() && alone.send(1).is_err() && *alone.borrow() == 0);
-        alone.closed().await;
+        let unsubscribed = watch::Sender::<u8>::default();
+        assert!(unsubscribed.is_closed() && unsubscribed.send(1).is_err() && *unsubscribed.borrow() == 0);
+        unsubscribed.closed().await;
     });
 }
 
 #[test]
 fn barriers_open_in_order_and_are_reusable() {
     run(async {
-        let (order, barrier) = (log(), Rc::new(Barrier::new(MANY)));
-        for number in 0..2 * MANY {
-            let (order, barrier) = (order.clone(), barrier.clone());
+        let order = log();
+        let barrier = Rc::new(Barrier::new(RECEIVERS));
+        for number in 0..2 * RECEIVERS {
+            let order = order.clone();
+            let barrier = barrier.clone();
             tokio::spawn(async move {
-                let leads = barrier.wait().await.is_leader();
-                order.borrow_mut().push((number, leads));
+                let is_leader = barrier.wait().await.is_leader();
+                order.borrow_mut().push((number, is_leader));
             });
         }
         sleep(ms(1)).await;
-        let (first, second) = (MANY - 1, 2 * MANY - 1);
+        let first = RECEIVERS - 1;
+        let second = 2 * RECEIVERS - 1;
         let mut expected = vec![(first, true), (second, true)];
-        expected.extend((0..first).chain(MANY..second).map(|number| (number, false)));
+        expected.extend((0..first).chain(RECEIVERS..second).map(|number| (number, false)));
         assert_eq!(*order.borrow(), expected);
         assert!(Barrier::new(0).wait().await.is_leader());
     });
@@ -88,44 +94,51 @@ fn barriers_open_in_order_and_are_reusable() {
 #[test]
 fn tokios_own_channels_and_locks_work() {
     run(async {
-        let (ask, answer) = oneshot::channel();
+        let (reply_sender, reply) = oneshot::channel();
         let (sender, mut receiver) = mpsc::unbounded_channel();
-        let (shout, mut ear) = broadcast::channel(2);
-        let (lock, permits, bell) = (Rc::new(Mutex::new(0)), Semaphore::new(1), Rc::new(Notify::new()));
-        let (inner, ring) = (lock.clone(), bell.clone());
+        let (broadcaster, mut listener) = broadcast::channel(2);
+        let lock = Rc::new(Mutex::new(0));
+        let permits = Semaphore::new(1);
+        let notify = Rc::new(Notify::new());
+        let inner = lock.clone();
+        let notified = notify.clone();
         tokio::spawn(async move {
             *inner.lock().await += 1;
-            ring.notified().await;
+            notified.notified().await;
             sender.send(1).expect("the receiver exists");
-            shout.send(2).expect("the receiver exists");
-            ask.send(3).expect("the receiver exists");
+            broadcaster.send(2).expect("the receiver exists");
+            reply_sender.send(3).expect("the receiver exists");
         });
         yield_now().await;
-        bell.notify_one();
-        let got = tokio::join!(receiver.recv(), ear.recv(), answer);
-        assert_eq!(got, (Some(1), Ok(2), Ok(3)));
+        notify.notify_one();
+        let result = tokio::join!(receiver.recv(), listener.recv(), reply);
+        assert_eq!(result, (Some(1), Ok(2), Ok(3)));
         assert_eq!(*lock.lock().await, 1);
         let permit = permits.acquire().await.expect("the semaphore is open");
         assert!(permits.try_acquire().is_err());
         drop(permit);
-        let tried = tokio::try_join!(async { Ok::<u8, u8>(1) }, async { Err::<u8, u8>(2) });
-        assert_eq!(tried, Err(2));
+        let result = tokio::try_join!(async { Ok::<u8, u8>(1) }, async { Err::<u8, u8>(2) });
+        assert_eq!(result, Err(2));
     });
 }
 
 tokio::task_local! {
-    static WHO: u8;
+    static TASK_ID: u8;
 }
 
 #[test]
 fn task_locals_work() {
     run(async {
-        let (one, two) = (tokio::spawn(WHO.scope(1, who())), tokio::spawn(WHO.scope(2, who())));
-        assert_eq!((one.await.expect("the task completes"), two.await.expect("the task completes")), (1, 2));
+        let first = tokio::spawn(TASK_ID.scope(1, task_id()));
+        let second = tokio::spawn(TASK_ID.scope(2, task_id()));
+        assert_eq!(
+            (first.await.expect("the task completes"), second.await.expect("the task completes")),
+            (1, 2)
+        );
     });
 }
 
-async fn who() -> u8 {
+async fn task_id() -> u8 {
     yield_now().await;
-    WHO.get()
+    TASK_ID.get()
 }

@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep};
 use tokio::world::Refused;
 
 /// Logs a word when it is dropped.
-struct Drops(Rc<RefCell<Vec<&'static str>>>);
+struct DropLogger(Rc<RefCell<Vec<&'static str>>>);
 
-impl Drop for Drops {
+impl Drop for DropLogger {
     fn drop(&mut self) {
         self.0.borrow_mut().push("dropped");
     }
@@ -23,18 +23,18 @@ impl Drop for Drops {
 #[test]
 fn a_task_runs_concurrently_and_returns_a_result() {
     run(async {
-        let words = log();
-        let inner = words.clone();
+        let events = log();
+        let inner = events.clone();
         // Intentionally not `Send`.
         let handle = tokio::spawn(async move {
             inner.borrow_mut().push("task");
             sleep(ms(2)).await;
             Rc::new(7)
         });
-        words.borrow_mut().push("parent");
+        events.borrow_mut().push("parent");
         assert!(!handle.is_finished());
         assert_eq!(*handle.await.expect("the task completes"), 7);
-        assert_eq!(*words.borrow(), ["parent", "task"]);
+        assert_eq!(*events.borrow(), ["parent", "task"]);
         assert_eq!(spawn_local(unconstrained(async { 8 })).await.expect("the task completes"), 8);
     });
 }
@@ -42,30 +42,31 @@ fn a_task_runs_concurrently_and_returns_a_result() {
 #[test]
 fn a_task_continues_without_its_handle() {
     run(async {
-        let words = log();
-        let inner = words.clone();
+        let events = log();
+        let inner = events.clone();
         drop(tokio::spawn(async move {
             sleep(ms(1)).await;
             inner.borrow_mut().push("ran");
         }));
         sleep(ms(2)).await;
-        assert_eq!(*words.borrow(), ["ran"]);
+        assert_eq!(*events.borrow(), ["ran"]);
     });
 }
 
 #[test]
 fn aborting_a_task_drops_its_future_first() {
     run(async {
-        let words = log();
+        let events = log();
         let spawn = |never_polled: bool| {
-            let held = Drops(words.clone());
+            let guard = DropLogger(events.clone());
             tokio::spawn(async move {
-                let _held = held;
+                let _guard = guard;
                 assert!(!never_polled);
                 pending::<()>().await;
             })
         };
-        let (waiting, fresh) = (spawn(false), spawn(true));
+        let waiting = spawn(false);
+        let fresh = spawn(true);
         // Its first poll would happen before the abort.
         fresh.abort_handle().abort();
         yield_now().await;
@@ -74,7 +75,7 @@ fn aborting_a_task_drops_its_future_first() {
         abort.clone().abort();
         assert!(!abort.is_finished(), "it ends at its next turn");
         let error = waiting.await.expect_err("the task never completes by itself");
-        assert_eq!(words.borrow().len(), 2, "both futures have been dropped");
+        assert_eq!(events.borrow().len(), 2, "both futures have been dropped");
         assert!(error.is_cancelled() && !error.is_panic() && abort.is_finished());
         assert_eq!(error.to_string(), "task was cancelled");
         assert!(error.try_into_panic().is_err());
@@ -93,34 +94,35 @@ fn aborting_a_finished_task_has_no_effect() {
 
 #[test]
 fn a_crash_drops_tasks_and_notifies_their_handles() {
-    let words = log();
-    let (held, kept) = (Drops(words.clone()), Rc::new(RefCell::new(None::<JoinHandle<()>>)));
-    let keep = kept.clone();
+    let events = log();
+    let guard = DropLogger(events.clone());
+    let stored = Rc::new(RefCell::new(None::<JoinHandle<()>>));
+    let shared = stored.clone();
     let world: Rc<World> = run(async move {
-        *keep.borrow_mut() = Some(tokio::spawn(async move {
-            let _held = held;
+        *shared.borrow_mut() = Some(tokio::spawn(async move {
+            let _guard = guard;
             pending::<()>().await;
         }));
         yield_now().await;
     });
-    assert!(words.borrow().is_empty());
+    assert!(events.borrow().is_empty());
     world.crash();
-    assert_eq!(*words.borrow(), ["dropped"]);
-    let handle = kept.take().expect("the handle was stored");
-    let ended = handle.now_or_never().expect("the task has ended");
-    assert!(ended.expect_err("the task did not complete by itself").is_cancelled());
+    assert_eq!(*events.borrow(), ["dropped"]);
+    let handle = stored.take().expect("the handle was stored");
+    let result = handle.now_or_never().expect("the task has ended");
+    assert!(result.expect_err("the task did not complete by itself").is_cancelled());
 }
 
 #[test]
 fn yielding_runs_other_tasks_first() {
     run(async {
-        let words = log();
+        let events = log();
         let tasks: JoinSet<()> = ["a", "b"]
             .map(|name| {
-                let words = words.clone();
+                let events = events.clone();
                 async move {
                     for _ in 0..3 {
-                        words.borrow_mut().push(name);
+                        events.borrow_mut().push(name);
                         yield_now().await;
                     }
                 }
@@ -128,7 +130,7 @@ fn yielding_runs_other_tasks_first() {
             .into_iter()
             .collect();
         tasks.join_all().await;
-        assert_eq!(*words.borrow(), ["a", "b", "a", "b", "a", "b"]);
+        assert_eq!(*events.borrow(), ["a", "b", "a", "b", "a", "b"]);
     });
 }
 
@@ -167,10 +169,10 @@ fn a_set_returns_results_in_completion_order() {
 #[test]
 fn dropping_a_set_aborts_its_tasks_unless_detached() {
     run(async {
-        let words = log();
+        let events = log();
         for detach in [false, true] {
             let mut set = JoinSet::new();
-            let inner = words.clone();
+            let inner = events.clone();
             set.spawn(async move {
                 sleep(ms(1)).await;
                 inner.borrow_mut().push(detach);
@@ -182,7 +184,7 @@ fn dropping_a_set_aborts_its_tasks_unless_detached() {
             drop(set);
         }
         sleep(ms(5)).await;
-        assert_eq!(*words.borrow(), [true]);
+        assert_eq!(*events.borrow(), [true]);
     });
 }
 

@@ -12,18 +12,18 @@ use tokio::time::{
 #[test]
 fn sleeps_are_exact() {
     run(async {
-        let begin = Instant::now();
+        let start = Instant::now();
         sleep(Duration::from_nanos(1_500)).await;
-        assert_eq!(begin.elapsed(), Duration::from_nanos(1_500));
-        sleep_until(begin + ms(7)).await;
-        assert_eq!(begin.elapsed(), ms(7));
-        let past = sleep_until(begin);
-        assert!(past.is_elapsed() && past.deadline() == begin);
+        assert_eq!(start.elapsed(), Duration::from_nanos(1_500));
+        sleep_until(start + ms(7)).await;
+        assert_eq!(start.elapsed(), ms(7));
+        let past = sleep_until(start);
+        assert!(past.is_elapsed() && past.deadline() == start);
         assert!(past.now_or_never().is_some(), "a past deadline completes immediately");
         assert!(sleep(Duration::ZERO).now_or_never().is_some());
         let never = sleep(Duration::MAX);
         assert!(!never.is_elapsed() && never.now_or_never().is_none());
-        assert_eq!(begin.elapsed(), ms(7));
+        assert_eq!(start.elapsed(), ms(7));
     });
 }
 
@@ -46,13 +46,13 @@ fn sleepers_wake_in_the_order_of_their_deadlines() {
 #[test]
 fn a_timeout_returns_the_result_or_an_error() {
     run(async {
-        let begin = Instant::now();
+        let start = Instant::now();
         assert_eq!(timeout(ms(2), async { 1 }).await, Ok(1));
-        let late: Result<(), Elapsed> = timeout(ms(2), pending()).await;
-        let late = late.expect_err("the future never completes");
-        assert_eq!((begin.elapsed(), late.to_string()), (ms(2), "deadline has elapsed".to_owned()));
-        assert_eq!(std::io::Error::from(late).kind(), std::io::ErrorKind::TimedOut);
-        assert_eq!(timeout_at(begin, ready(3)).await, Ok(3), "a completed future never times out");
+        let timed_out: Result<(), Elapsed> = timeout(ms(2), pending()).await;
+        let timed_out = timed_out.expect_err("the future never completes");
+        assert_eq!((start.elapsed(), timed_out.to_string()), (ms(2), "deadline has elapsed".to_owned()));
+        assert_eq!(std::io::Error::from(timed_out).kind(), std::io::ErrorKind::TimedOut);
+        assert_eq!(timeout_at(start, ready(3)).await, Ok(3), "a completed future never times out");
         assert_eq!(timeout(Duration::MAX, sleep(ms(1))).await, Ok(()));
         // Both happen at the same instant, and the future is polled first.
         assert_eq!(timeout(ms(5), sleep(ms(5))).await, Ok(()));
@@ -63,10 +63,10 @@ fn a_timeout_returns_the_result_or_an_error() {
 /// Returns when each tick was due and when it was received, in ms. The period is 10 ms, and the second tick is received
 /// 25 ms late.
 fn ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
-    let taken = log();
-    let inner = taken.clone();
+    let ticks = log();
+    let inner = ticks.clone();
     run(async move {
-        let begin = Instant::now();
+        let start = Instant::now();
         let mut interval = interval(ms(10));
         interval.set_missed_tick_behavior(behavior.unwrap_or(interval.missed_tick_behavior()));
         for number in 0..6 {
@@ -74,10 +74,10 @@ fn ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
                 sleep(ms(35)).await;
             }
             let due = interval.tick().await;
-            inner.borrow_mut().push(((due - begin).as_millis(), begin.elapsed().as_millis()));
+            inner.borrow_mut().push(((due - start).as_millis(), start.elapsed().as_millis()));
         }
     });
-    taken.take()
+    ticks.take()
 }
 
 #[test]
@@ -94,19 +94,19 @@ fn missed_ticks_follow_the_configured_behaviour() {
 #[test]
 fn intervals_can_be_delayed_and_reset() {
     run(async {
-        let begin = Instant::now();
-        let mut interval = interval_at(begin + ms(3), ms(10));
+        let start = Instant::now();
+        let mut interval = interval_at(start + ms(3), ms(10));
         assert_eq!(interval.period(), ms(10));
-        assert_eq!(interval.tick().await, begin + ms(3));
+        assert_eq!(interval.tick().await, start + ms(3));
         interval.reset();
-        assert_eq!(interval.tick().await, begin + ms(13));
+        assert_eq!(interval.tick().await, start + ms(13));
         interval.reset_after(ms(1));
-        assert_eq!(interval.tick().await, begin + ms(14));
-        interval.reset_at(begin + ms(20));
-        assert_eq!(interval.tick().await, begin + ms(20));
+        assert_eq!(interval.tick().await, start + ms(14));
+        interval.reset_at(start + ms(20));
+        assert_eq!(interval.tick().await, start + ms(20));
         interval.reset_immediately();
-        assert_eq!(interval.tick().await, begin + ms(20));
-        assert_eq!(begin.elapsed(), ms(20));
+        assert_eq!(interval.tick().await, start + ms(20));
+        assert_eq!(start.elapsed(), ms(20));
     });
 }
 
@@ -119,21 +119,21 @@ fn an_interval_without_a_period_panics() {
 #[test]
 fn instants_support_arithmetic_and_formatting() {
     run(async {
-        let begin = Instant::now();
+        let start = Instant::now();
         sleep(ms(1_250)).await;
         let mut now = Instant::now();
-        assert_eq!(format!("{begin:?} {now:?}"), "Instant(0ns) Instant(1.25s)");
-        assert_eq!(format!("{:?}", begin - ms(5)), "Instant(-5ms)");
-        assert_eq!((now - begin, begin - now), (ms(1_250), Duration::ZERO));
-        assert_eq!(begin.checked_duration_since(now), None);
-        assert_eq!(now.checked_duration_since(begin), Some(ms(1_250)));
-        assert_eq!(begin.saturating_duration_since(now), Duration::ZERO);
+        assert_eq!(format!("{start:?} {now:?}"), "Instant(0ns) Instant(1.25s)");
+        assert_eq!(format!("{:?}", start - ms(5)), "Instant(-5ms)");
+        assert_eq!((now - start, start - now), (ms(1_250), Duration::ZERO));
+        assert_eq!(start.checked_duration_since(now), None);
+        assert_eq!(now.checked_duration_since(start), Some(ms(1_250)));
+        assert_eq!(start.saturating_duration_since(now), Duration::ZERO);
         assert_eq!(now.checked_add(Duration::MAX), None);
         assert_eq!(now.checked_sub(Duration::MAX), None);
         now -= ms(1_250);
-        assert_eq!(now, begin);
+        assert_eq!(now, start);
         now += ms(1);
-        assert_eq!(BTreeSet::from([now, begin]).first(), Some(&begin));
+        assert_eq!(BTreeSet::from([now, start]).first(), Some(&start));
         assert_eq!(Instant::from_std(now.into_std()), now);
     });
 }

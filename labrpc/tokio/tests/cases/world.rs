@@ -66,16 +66,16 @@ impl Node for World {
         tasks.push(Some(task));
     }
 
-    fn choose(&self, among: u32) -> u32 {
-        self.drawn.borrow_mut().push(among);
+    fn choose(&self, count: u32) -> u32 {
+        self.drawn.borrow_mut().push(count);
         // Knuth's multiplicative generator: different for each seed, and its high bits are good enough.
         self.seed.set(self.seed.get().wrapping_mul(2_654_435_761).wrapping_add(12_345));
-        (self.seed.get() >> 16) % among
+        (self.seed.get() >> 16) % count
     }
 
-    fn refuse(&self, what: Refused, at: &'static Location<'static>) {
+    fn refuse(&self, call: Refused, at: &'static Location<'static>) {
         assert!(at.file().ends_with("tasks.rs"), "{at} is the place of the call in the test");
-        self.refused.borrow_mut().push((what, at.line()));
+        self.refused.borrow_mut().push((call, at.line()));
     }
 }
 
@@ -83,9 +83,9 @@ impl World {
     fn poll(self: &Rc<Self>, number: usize) {
         let Some(mut task) = self.tasks.borrow_mut()[number].take() else { return };
         let waker = Waker::from(Arc::new(Task(number, self.ready.clone())));
-        let outside = enter(Some(self.clone()));
+        let previous = enter(Some(self.clone()));
         let polled = task.as_mut().poll(&mut Context::from_waker(&waker));
-        enter(outside);
+        enter(previous);
         if polled.is_pending() {
             self.tasks.borrow_mut()[number] = Some(task);
         }
@@ -117,8 +117,8 @@ impl World {
 pub(crate) fn run_with(seed: u32, main: impl Future<Output = ()> + 'static) -> Rc<World> {
     let world = Rc::new(World { seed: Cell::new(seed), ..World::default() });
     let done = Rc::new(Cell::new(false));
-    let at_end = done.clone();
-    world.spawn(main.map(move |()| at_end.set(true)).boxed_local());
+    let done_flag = done.clone();
+    world.spawn(main.map(move |()| done_flag.set(true)).boxed_local());
     world.run_until(&done);
     world
 }
