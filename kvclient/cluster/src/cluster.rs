@@ -4,7 +4,7 @@
 
 use crate::auth::Credentials;
 use crate::handshake::{Handshake, Hello, Purpose};
-use crate::protocol::{Lease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
+use crate::protocol::{ClientIdLease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use crate::tls::Tls;
 use futures::future::join_all;
@@ -71,7 +71,7 @@ pub struct Cluster {
 pub fn describe_rpc_error(error: &RpcError) -> String {
     match error {
         RpcError::Send(error) => match error.downcast_ref::<Unreachable>() {
-            Some(Unreachable { why, .. }) => why.to_string(),
+            Some(Unreachable { why: cause, .. }) => cause.to_string(),
             None => error.to_string(),
         },
         RpcError::Server(error) => error.detail.clone(),
@@ -216,16 +216,16 @@ impl Cluster {
         &self,
         members: &BTreeMap<Server, String>,
         request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
-    ) -> BTreeMap<Server, Result<T, String>> {
+    ) -> BTreeMap<Server, Result<T, BroadcastError>> {
         let connect = |(server, address): (&Server, &String)| {
             (*server, Cluster::new(vec![address.clone()], self.options.clone()))
         };
-        let requests = members.iter().map(connect).map(async |(server, single)| {
-            let (_, node) = &single.nodes()[0];
-            (server, request(node).await.map_err(|error| describe_rpc_error(&error)))
+        let requests = members.iter().map(connect).map(async |(server, connection)| {
+            let (_, node) = &connection.nodes()[0];
+            (server, request(node).await.map_err(BroadcastError::Rpc))
         });
         let mut requests = requests.collect::<FuturesUnordered<_>>();
-        let no_response = || Err("no response (other servers did respond)".to_owned());
+        let no_response = || Err(BroadcastError::NoResponse);
         let mut results: BTreeMap<_, _> = members.keys().map(|server| (*server, no_response())).collect();
         results.extend(requests.next().await);
         while let Ok(Some(next)) = timeout(Duration::from_secs(1), requests.next()).await {
@@ -295,7 +295,7 @@ impl Cluster {
     pub(crate) fn client_for(
         &self,
         status: &NodeStatus,
-        lease: Lease,
+        lease: ClientIdLease,
         members: Vec<(&Server, &String)>,
         timeouts: Patience,
     ) -> io::Result<KvClient> {
@@ -315,14 +315,16 @@ impl Cluster {
         let Op { client_id, op_id: last_op } = client.last();
         client.stop();
         // If the request is lost or reaches a server that did not assign the ID, the ID is simply not reused.
-        let _ = self.ask(async |node| node.give_back(context(), Lease { client_id, last_op }).await).await;
+        let _ = self
+            .ask(async |node| node.give_back(context(), ClientIdLease { client_id, last_op }).await)
+            .await;
     }
 
     /// Returns a client on the given host, which may record a trace. The client tries the servers in the given order.
     pub fn client_on<'a>(
         &self,
         host: Rc<dyn Host>,
-        lease: Lease,
+        lease: ClientIdLease,
         members: impl IntoIterator<Item = (&'a Server, &'a String)>,
         timeouts: Patience,
     ) -> KvClient {
@@ -333,7 +335,7 @@ impl Cluster {
 /// Returns a client that tries these servers in the given order.
 fn client_on<'a>(
     host: Rc<dyn Host>,
-    lease: Lease,
+    lease: ClientIdLease,
     members: impl IntoIterator<Item = (&'a Server, &'a String)>,
     timeouts: Patience,
     options: &Options,
@@ -371,4 +373,15 @@ pub(crate) fn tcp_options(options: &Options) -> tcp::Options {
         call_timeout: options.timeout,
         ..tcp::Options::default()
     }
+}
+
+/// Why one server did not respond to a [broadcast](Cluster::broadcast).
+#[derive(Debug, thiserror::Error)]
+pub enum BroadcastError {
+    /// The call failed.
+    #[error("{}", describe_rpc_error(.0))]
+    Rpc(RpcError),
+    /// The server was much slower than the others.
+    #[error("no response (other servers did respond)")]
+    NoResponse,
 }

@@ -48,7 +48,8 @@ impl Cluster {
         members: &BTreeMap<Server, String>,
         request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> BTreeMap<Server, Result<T, String>> {
-        self.broadcast(members, request).await
+        let results = self.broadcast(members, request).await.into_iter();
+        results.map(|(server, result)| (server, result.map_err(|error| error.to_string()))).collect()
     }
 
     #[deprecated(note = "use `discover`")]

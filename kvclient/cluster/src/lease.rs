@@ -38,11 +38,11 @@ impl HeldLease {
     async fn keep_alive(&self, client: &StoreClient, subject: &str) -> Failure {
         loop {
             sleep(self.ttl / 6).await;
-            let sent = Instant::now();
+            let sent_at = Instant::now();
             let deadline = self.deadline();
             match timeout_at(deadline, client.renew(self.id)).await {
                 Ok(Ok(_)) => {
-                    self.renewed_at.set(sent);
+                    self.renewed_at.set(sent_at);
                     self.renewal.notify_one();
                 }
                 Ok(Err(Failure::No(_))) => {

@@ -54,15 +54,20 @@ pub enum Consistency {
     Stale,
 }
 
-impl FromStr for Consistency {
-    type Err = String;
+/// The error for an unknown consistency level.
+#[derive(Debug, thiserror::Error)]
+#[error("unknown consistency level `{0}`; expected strong, leader or stale")]
+pub struct ParseConsistencyError(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Consistency {
+    type Err = ParseConsistencyError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.to_ascii_lowercase().as_str() {
             "strong" => Ok(Consistency::Strong),
             "leader" => Ok(Consistency::Leader),
             "stale" => Ok(Consistency::Stale),
-            _ => Err(format!("unknown consistency level `{text}`; expected strong, leader or stale")),
+            _ => Err(ParseConsistencyError(text.to_owned())),
         }
     }
 }
@@ -131,13 +136,13 @@ pub struct Pairs {
 }
 
 impl From<Page> for Pairs {
-    fn from(Page { keys, more, how }: Page) -> Pairs {
+    fn from(Page { keys, more, how: read_info }: Page) -> Pairs {
         let pair = |(key, value): (String, String)| Pair {
             key: key.as_str().into(),
             value: value.as_str().into(),
             ..Pair::default()
         };
-        Pairs { pairs: keys.into_iter().map(pair).collect(), more, revision: 0, how }
+        Pairs { pairs: keys.into_iter().map(pair).collect(), more, revision: 0, how: read_info }
     }
 }
 
@@ -266,10 +271,13 @@ pub struct Member {
     pub refused: Option<String>,
 }
 
+#[doc(hidden)]
+pub use ClientIdLease as Lease;
+
 /// An ID for a [`KvClient`](kvclient::KvClient). Unless it is released, it is reused only after millions of other IDs
 /// have been assigned; the previous client's operations then fail with an unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lease {
+pub struct ClientIdLease {
     /// The client ID.
     pub client_id: u32,
     /// The number of the last operation; the client continues after it.
@@ -331,11 +339,11 @@ pub trait NodeRpc {
     /// Returns the server's status.
     async fn status() -> NodeStatus;
     /// Assigns an ID to a client.
-    async fn lease() -> Lease;
+    async fn lease() -> ClientIdLease;
     /// Takes a snapshot now. Once the snapshot is on disk, returns the last index that it covers.
     async fn snapshot() -> Result<Index, NodeError>;
     /// Releases the ID of a stopped client. All its operations up to the lease's `last_op` must have succeeded.
-    async fn give_back(lease: Lease);
+    async fn give_back(lease: ClientIdLease);
     /// Transfers leadership to a server, by default to the most up-to-date one. Returns the new leader.
     async fn transfer(to: Option<Server>) -> Result<Server, NodeError>;
     /// Adds a server at the given address, or at its previous address, and waits a limited time for it to be promoted
@@ -418,16 +426,16 @@ mod tests {
             matched: None,
             refused: None,
         };
-        let from_0 = [member(2, "kv-1.kv:7001"), member(3, "kv-2.kv:7001")];
-        let from_1 = [member(1, "node-1:7001"), member(2, "10.0.0.2:7001")];
+        let zero_based = [member(2, "kv-1.kv:7001"), member(3, "kv-2.kv:7001")];
+        let one_based = [member(1, "node-1:7001"), member(2, "10.0.0.2:7001")];
         for (name, members, server) in [
-            ("kv-0", &from_0, Some(1)),
-            ("kv-3", &from_0, Some(4)),
-            ("s1", &from_0, Some(1)),
-            ("node-2", &from_1, Some(2)),
-            ("kv-2", &from_1, Some(2)),
-            ("kv-0", &from_1, None),
-            ("kv-", &from_0, None),
+            ("kv-0", &zero_based, Some(1)),
+            ("kv-3", &zero_based, Some(4)),
+            ("s1", &zero_based, Some(1)),
+            ("node-2", &one_based, Some(2)),
+            ("kv-2", &one_based, Some(2)),
+            ("kv-0", &one_based, None),
+            ("kv-", &zero_based, None),
         ] {
             assert_eq!(resolve_server_name(name, members), server.map(Server), "{name}");
         }

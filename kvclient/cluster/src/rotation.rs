@@ -75,11 +75,11 @@ impl Rotation {
             usize,
             (&'a (String, NodeClient), &'a Cell<bool>),
         )| {
-            let (turn, mut reached) = (turn.clone(), turn.subscribe());
+            let (turn, mut turn_receiver) = (turn.clone(), turn.subscribe());
             let advance_turn = move || turn.send_modify(|now| *now = (index + 1).max(*now));
             async move {
                 // This cannot fail, because the sender is captured here.
-                let _ = reached.wait_for(|now| *now >= index).await;
+                let _ = turn_receiver.wait_for(|now| *now >= index).await;
                 let silence = async {
                     while is_worth_waiting_for(node).await {}
                     is_unresponsive.set(true);

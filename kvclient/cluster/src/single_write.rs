@@ -5,7 +5,7 @@
 
 use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
 use crate::handshake::{self, ClientExtension, Purpose};
-use crate::protocol::{Lease, NodeRpcClient, NodeStatus};
+use crate::protocol::{ClientIdLease, NodeRpcClient, NodeStatus};
 use crate::rotation::STATUS_TIMEOUT;
 use crate::tls::Tls;
 use futures::FutureExt;
@@ -27,7 +27,7 @@ const MAGIC: &[u8] = b"reserved";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reservation {
     /// The ID for [`operate_reserved`](crate::protocol::NodeRpc::operate_reserved) on this connection.
-    pub lease: Lease,
+    pub lease: ClientIdLease,
     /// The server's status, which says where to retry if the server fails.
     pub status: NodeStatus,
 }
@@ -58,9 +58,9 @@ impl Connector for Reserving {
             let Reserving { hello, extension, tls, reservation } = &*self;
             let (socket, _) = system::connect(&address).await?;
             let (stream, reply) = handshake::call(socket, hello, extension, tls.as_ref()).await?;
-            let sent = reply.extension.strip_prefix(MAGIC).and_then(|rest| decode(rest).ok());
+            let received = reply.extension.strip_prefix(MAGIC).and_then(|rest| decode(rest).ok());
             let refusal = || reply.answer.err().unwrap_or_else(|| "the server is not ready".to_owned());
-            reservation.set(Some(sent.ok_or_else(|| io::Error::other(refusal()))?));
+            reservation.set(Some(received.ok_or_else(|| io::Error::other(refusal()))?));
             Ok(stream)
         })
     }
@@ -110,20 +110,22 @@ impl Cluster {
             Ok(Response::Done(outcome)) => {
                 if outcome != (KvOutcome::Unknown {}) {
                     // Nothing depends on the response, so only give the connection a turn to send the request.
-                    let used = Lease { last_op: reservation.op().op_id, ..reservation.lease };
+                    let used = ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
                     node.give_back(context(), used).now_or_never();
                     portable_tokio::task::yield_now().await;
                 }
                 return Ok(Ok(outcome));
             }
-            Ok(Response::Refused { taken, .. }) => taken,
+            Ok(Response::Refused { taken: may_be_applied, .. }) => may_be_applied,
             Err(_) => true,
         };
-        let within = timeouts.operation;
-        let left = Patience { operation: within.saturating_sub(start.elapsed()), ..timeouts };
-        Ok(match self.retry(reservation, call, left).await {
-            Err(KvError::NoQuorum { .. }) if !may_be_applied => Err(KvError::NoQuorum { within }),
-            Err(KvError::NoQuorum { .. } | KvError::Unknown { .. }) => Err(KvError::Unknown { within }),
+        let timeout = timeouts.operation;
+        let remaining = Patience { operation: timeout.saturating_sub(start.elapsed()), ..timeouts };
+        Ok(match self.retry(reservation, call, remaining).await {
+            Err(KvError::NoQuorum { .. }) if !may_be_applied => Err(KvError::NoQuorum { within: timeout }),
+            Err(KvError::NoQuorum { .. } | KvError::Unknown { .. }) => {
+                Err(KvError::Unknown { within: timeout })
+            }
             result => result,
         })
     }

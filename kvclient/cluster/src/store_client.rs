@@ -47,7 +47,7 @@ impl From<KvError> for Failure {
     fn from(error: KvError) -> Failure {
         match error {
             KvError::TooLarge(_) => Failure::Usage(error.to_string()),
-            KvError::Nonsense { got, .. } if got == (KvOutcome::Failed {}).to_string() => {
+            KvError::Nonsense { got: outcome, .. } if outcome == (KvOutcome::Failed {}).to_string() => {
                 Failure::Usage(AuthError::PermissionDenied.to_string())
             }
             _ => Failure::Cluster(error.to_string()),

@@ -44,8 +44,8 @@ impl ClusterHealth {
         };
         running.len() >= majority
             && running.iter().filter(|failing| **failing > last).all(|failing| {
-                let left = running.iter().filter(|server| *server != failing).copied().collect();
-                self.survives_failures(&left, remaining, *failing, majority)
+                let survivors = running.iter().filter(|server| *server != failing).copied().collect();
+                self.survives_failures(&survivors, remaining, *failing, majority)
             })
     }
 

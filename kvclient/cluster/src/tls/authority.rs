@@ -41,8 +41,8 @@ fn params(alt_names: Vec<String>, common_name: &str, year: i32) -> io::Result<Ce
     params.not_before = rcgen::date_time_ymd(year - 1, 1, 1);
     params.not_after = rcgen::date_time_ymd(year + VALIDITY_YEARS, 1, 1);
     // Serial numbers must be unique per authority, even for certificates with the same key.
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    params.serial_number = Some((since_1970.as_nanos() as u64).into());
+    let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    params.serial_number = Some((unix_time.as_nanos() as u64).into());
     Ok(params)
 }
 

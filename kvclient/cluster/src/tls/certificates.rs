@@ -144,7 +144,8 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
         authority = open_authority(folder)?;
     }
     for holder in holders {
-        let (certificate, key) = (holder.certificate(folder), holder.key(folder));
+        let certificate = holder.certificate(folder);
+        let key = holder.key(folder);
         let files =
             Files { authority: folder.join("ca.pem"), certificate: certificate.clone(), key: key.clone() };
         if Tls::open(files).is_ok_and(|tls| tls.is_valid()) {
@@ -202,8 +203,8 @@ pub fn anchor(file: &Path) -> io::Result<Anchor> {
 pub fn current_year() -> i32 {
     /// Seconds in an average year.
     const SECONDS_PER_YEAR: u64 = 31_556_952;
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    1970 + i32::try_from(since_1970 / SECONDS_PER_YEAR).unwrap_or_default()
+    let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    1970 + i32::try_from(unix_time / SECONDS_PER_YEAR).unwrap_or_default()
 }
 
 /// Creates a file and syncs it. Only its owner can read a `secret` one.

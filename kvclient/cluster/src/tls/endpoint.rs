@@ -106,10 +106,15 @@ impl Tls {
     /// # Errors
     /// Returns an error if a file is missing or the files do not match each other.
     pub fn open(files: Files) -> Result<Tls, TlsError> {
-        let changed = checksums(&files);
+        let file_checksums = checksums(&files);
         let config = Arc::new(configure(&files)?);
-        let present = Mutex::new(LoadedConfig { config, changed, checked_at: Instant::now(), refused: None });
-        Ok(Tls { inner: Arc::new(Inner { files, present }) })
+        let loaded = Mutex::new(LoadedConfig {
+            config,
+            changed: file_checksums,
+            checked_at: Instant::now(),
+            refused: None,
+        });
+        Ok(Tls { inner: Arc::new(Inner { files, present: loaded }) })
     }
 
     /// Returns the paths of the files.
@@ -130,11 +135,11 @@ impl Tls {
         if !is_valid_for(&config.chain[0], &name) {
             return unusable(wrong_server_message(&config.chain[0], &name));
         }
-        let foreign = wrong_authority_message(authority);
+        let wrong_authority = wrong_authority_message(authority);
         match config
             .verifier
             .find_problems(&config.chain, &BTreeSet::from([name]), authority, UnixTime::now())
-            .take(&foreign)
+            .take(&wrong_authority)
         {
             Some(reason) => unusable(reason),
             None => Ok(()),
@@ -163,33 +168,33 @@ impl Tls {
 
     /// Returns the configuration for new connections.
     pub(super) fn config(&self) -> Arc<Config> {
-        let Inner { files, present } = &*self.inner;
-        let mut present = present.lock().unwrap_or_else(PoisonError::into_inner);
-        if present.checked_at.elapsed() >= CHECK_INTERVAL {
-            present.checked_at = Instant::now();
-            let changed = checksums(files);
-            if changed != present.changed {
+        let Inner { files, present: loaded } = &*self.inner;
+        let mut loaded = loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if loaded.checked_at.elapsed() >= CHECK_INTERVAL {
+            loaded.checked_at = Instant::now();
+            let file_checksums = checksums(files);
+            if file_checksums != loaded.changed {
                 // Files are replaced one at a time, so they may not match yet.
-                match configure(files).and_then(|config| present.config.replace_with(config, files)) {
+                match configure(files).and_then(|config| loaded.config.replace_with(config, files)) {
                     Ok(config) => {
-                        (present.config, present.changed) = (Arc::new(config), changed);
-                        present.refused = None;
+                        (loaded.config, loaded.changed) = (Arc::new(config), file_checksums);
+                        loaded.refused = None;
                         tracing::info!("new certificates loaded; they apply to new connections");
                     }
                     Err(error) => {
                         let error = Some(error.to_string());
-                        if present.refused != error {
+                        if loaded.refused != error {
                             tracing::error!(
                                 "cannot use the new certificates; keeping the previous ones: {}",
                                 error.as_deref().unwrap_or_default()
                             );
-                            present.refused = error;
+                            loaded.refused = error;
                         }
                     }
                 }
             }
         }
-        present.config.clone()
+        loaded.config.clone()
     }
 
     /// Starts TLS as the client. The server's certificate must be valid for `name`.
@@ -223,21 +228,6 @@ impl Tls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         self.accept_with(socket, AcceptOptions::default()).await.and_then(with_certificate)
-    }
-
-    /// Like [`accept`](Tls::accept), for HTTP/2 and HTTP/1.1.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`accept`](Tls::accept).
-    pub async fn accept_http2<S>(
-        &self,
-        socket: S,
-    ) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let options = AcceptOptions { http2: true, optional_certificate: false };
-        self.accept_with(socket, options).await.and_then(with_certificate)
     }
 
     /// Like [`accept`](Tls::accept), with options.
@@ -321,16 +311,16 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
     let client_config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|error| unusable(&files.authority, error.to_string()))?
-        .with_webpki_verifier(verifier.of_servers.clone());
+        .with_webpki_verifier(verifier.for_servers.clone());
     if files.certificate.as_os_str().is_empty() {
-        let ends = expiry_times(&authorities, &authorities)
+        let expiry = expiry_times(&authorities, &authorities)
             .map_err(|error| unusable(&files.authority, error.to_string()))?;
         let connector = Arc::new(client_config.with_no_client_auth()).into();
-        return Ok(Config { connector, acceptors: None, chain: Vec::new(), expiry: ends, verifier });
+        return Ok(Config { connector, acceptors: None, chain: Vec::new(), expiry, verifier });
     }
 
     let chain = certificates(&files.certificate)?;
-    let ends = expiry_times(&chain, &authorities)
+    let expiry = expiry_times(&chain, &authorities)
         .map_err(|error| unusable(&files.certificate, error.to_string()))?;
     let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
     let certificate = |error: rustls::Error| {
@@ -350,7 +340,7 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
             .map_err(certificate)
     };
     let acceptors =
-        [server_config(verifier.of_callers.clone())?, server_config(verifier.of_any_caller.clone())?];
+        [server_config(verifier.for_clients.clone())?, server_config(verifier.of_any_caller.clone())?];
     let mut for_http2 = acceptors.clone();
     for config in &mut for_http2 {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -359,7 +349,7 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         connector: Arc::new(client_config).into(),
         acceptors: Some([acceptors, for_http2].map(|configs| configs.map(|config| Arc::new(config).into()))),
         chain,
-        expiry: ends,
+        expiry,
         verifier,
     })
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 pub struct PeerCertificate {
     /// The certificate, followed by any intermediate ones.
     chain: Arc<[CertificateDer<'static>]>,
-    verified: UnixTime,
+    verified_at: UnixTime,
 }
 
 /// A public key, which stays the same when its certificate is renewed.
@@ -34,7 +34,7 @@ impl PeerCertificate {
     /// Returns the certificate that the other side of a connection has presented.
     pub fn of(connection: &CommonState) -> Option<PeerCertificate> {
         let chain = connection.peer_certificates().filter(|chain| !chain.is_empty())?;
-        Some(PeerCertificate { chain: chain.into(), verified: UnixTime::now() })
+        Some(PeerCertificate { chain: chain.into(), verified_at: UnixTime::now() })
     }
 
     /// Returns whether the certificate is valid for this name.
@@ -82,12 +82,12 @@ impl Trust {
 
     /// Returns whether the CA is still trusted.
     pub fn holds(&mut self) -> bool {
-        let Some(PeerCertificate { chain, verified }) = &self.certificate else { return true };
+        let Some(PeerCertificate { chain, verified_at }) = &self.certificate else { return true };
         let config = self.tls.config();
-        let holds = self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config))
-            || config.verifier.of_callers.verify_client_cert(&chain[0], &chain[1..], *verified).is_ok();
-        self.accepted_by = holds.then_some(config);
-        holds
+        let is_valid = self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config))
+            || config.verifier.for_clients.verify_client_cert(&chain[0], &chain[1..], *verified_at).is_ok();
+        self.accepted_by = is_valid.then_some(config);
+        is_valid
     }
 
     /// Completes when the CA is no longer trusted.

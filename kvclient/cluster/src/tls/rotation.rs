@@ -63,13 +63,16 @@ impl RotationStatus {
     /// Whether a client with these files could no longer connect after the rotation. A server replaces its own
     /// certificate, and the default ones next to the CA's key.
     pub fn would_lock_out(&self, files: &Files) -> bool {
-        let Ok(new) = CertificateDer::from_pem_slice(self.certificate.as_bytes()) else { return false };
+        let Ok(new_authority) = CertificateDer::from_pem_slice(self.certificate.as_bytes()) else {
+            return false;
+        };
         let trusted = read_certificates(&files.authority).unwrap_or_default();
         let authority = Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
-        let has_key = authority.is_ok_and(|authority| authority.owns(&new));
-        let is_old =
-            |own: &CertificateDer<'_>| !is_issued_by(own, &new) && !Names::of(own).is_server() && !has_key;
-        !trusted.iter().any(|certificate| is_issued_by(certificate, &new))
+        let has_key = authority.is_ok_and(|authority| authority.owns(&new_authority));
+        let is_old = |certificate: &CertificateDer<'_>| {
+            !is_issued_by(certificate, &new_authority) && !Names::of(certificate).is_server() && !has_key
+        };
+        !trusted.iter().any(|certificate| is_issued_by(certificate, &new_authority))
             || read_certificates(&files.certificate).is_ok_and(|chain| is_old(&chain[0]))
     }
 }
@@ -104,22 +107,27 @@ impl IssuerFiles {
         paths.into_iter().try_for_each(|path| Replacement::prepare(path, "").map(drop))
     }
 
-    /// Brings the files to this step of a rotation to `new`. Earlier steps that are missing are taken first.
+    /// Brings the files to this step of a rotation to `new_authority`. Earlier steps that are missing are taken first.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
-    pub fn advance(&self, new: &Authority, step: Step) -> io::Result<()> {
+    pub fn advance(&self, new_authority: &Authority, step: Step) -> io::Result<()> {
         let Files { authority, certificate, key } = &self.files;
         let reissue = |certificate: &PathBuf, key: &PathBuf| {
-            if new.has_issued(certificate) { Ok(()) } else { new.reissue(certificate, key, current_year()) }
+            if new_authority.has_issued(certificate) {
+                Ok(())
+            } else {
+                new_authority.reissue(certificate, key, current_year())
+            }
         };
         if step >= Step::TrustsBoth {
             let trusted = read_certificates(authority)?;
-            if !trusted.iter().any(|certificate| new.owns(certificate)) {
-                replace(authority, &to_pem([&new.certificate].into_iter().chain(&trusted)))?;
+            if !trusted.iter().any(|certificate| new_authority.owns(certificate)) {
+                replace(authority, &to_pem([&new_authority.certificate].into_iter().chain(&trusted)))?;
             }
-            let key =
-                new.shareable_key().ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
+            let key = new_authority
+                .shareable_key()
+                .ok_or_else(|| io::Error::other("raftlab did not generate the new CA"))?;
             replace(&self.authority_key, &key.0)?;
         }
         if step >= Step::Switched {
@@ -133,7 +141,7 @@ impl IssuerFiles {
             }
         }
         if step >= Step::Finished {
-            replace(authority, &new.certificate_pem())?;
+            replace(authority, &new_authority.certificate_pem())?;
         }
         Ok(())
     }

@@ -21,8 +21,8 @@ use x509_parser::time::ASN1Time;
 
 /// Verifies certificates the way other servers do.
 pub(crate) struct Verifier {
-    pub(crate) of_servers: Arc<WebPkiServerVerifier>,
-    pub(crate) of_callers: Arc<dyn ClientCertVerifier>,
+    pub(crate) for_servers: Arc<WebPkiServerVerifier>,
+    pub(crate) for_clients: Arc<dyn ClientCertVerifier>,
     /// Also accepts callers without a certificate.
     pub(crate) of_any_caller: Arc<dyn ClientCertVerifier>,
 }
@@ -37,8 +37,8 @@ impl Verifier {
         let callers = || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider());
         Ok(Verifier {
-            of_servers: servers.build().map_err(io::Error::other)?,
-            of_callers: callers().build().map_err(io::Error::other)?,
+            for_servers: servers.build().map_err(io::Error::other)?,
+            for_clients: callers().build().map_err(io::Error::other)?,
             of_any_caller: callers().allow_unauthenticated().build().map_err(io::Error::other)?,
         })
     }
@@ -56,9 +56,9 @@ impl Verifier {
         let others = &chain[1..];
         let as_server = servers.iter().filter_map(|name| {
             let name = ServerName::try_from(name.as_str()).ok()?;
-            self.of_servers.verify_server_cert(first, others, &name, &[], now).err()
+            self.for_servers.verify_server_cert(first, others, &name, &[], now).err()
         });
-        let as_client = self.of_callers.verify_client_cert(first, others, now).err();
+        let as_client = self.for_clients.verify_client_cert(first, others, now).err();
         as_server.chain(as_client).map(|error| describe_error(first, error, authority)).collect()
     }
 }

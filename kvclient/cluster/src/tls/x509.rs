@@ -24,13 +24,14 @@ pub(crate) fn expiry_times(
     chain: &[CertificateDer<'_>],
     authorities: &[CertificateDer<'_>],
 ) -> Result<Expiry, x509_parser::error::X509Error> {
-    let (chain, authorities) = (parsed(chain)?, parsed(authorities)?);
+    let chain = parsed(chain)?;
+    let authorities = parsed(authorities)?;
     let first = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
     // During CA rotation there are two CAs, usually with the same name.
-    let signed = |issuer: &&X509Certificate<'_>| {
+    let has_signed = |issuer: &&X509Certificate<'_>| {
         chain.iter().any(|certificate| certificate.verify_signature(Some(issuer.public_key())).is_ok())
     };
-    let authority = authorities.iter().filter(signed).map(expiry_time).max();
+    let authority = authorities.iter().filter(has_signed).map(expiry_time).max();
     let authority = authority.or_else(|| authorities.iter().map(expiry_time).max());
     Ok(Expiry { certificate: first, authority: authority.unwrap_or(UNIX_EPOCH) })
 }

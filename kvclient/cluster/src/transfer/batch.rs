@@ -7,6 +7,7 @@
 
 use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_all};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io::Read;
 use tokio::sync::mpsc::Sender;
 
@@ -20,15 +21,19 @@ const MAX_BATCH: (usize, usize) = (256, 1 << 20);
 
 /// Reads a file and sends its batches, followed by an error if reading fails. Stops when the receiver is dropped. This
 /// blocks, so call it on a separate thread.
-pub fn send(input: impl Read, format: Option<Format>, to: &Sender<Result<Batch, String>>) {
+pub fn send(input: impl Read, format: Option<Format>, sender: &Sender<Result<Batch, ReadError<Infallible>>>) {
     let read_into =
         |on_entry: &mut EntrySink<'_>| read(input, format, |entry| on_entry(AnyEntry::Text(entry)));
-    send_batches(read_into, |texts, _| texts, to);
+    send_batches(read_into, |texts, _| texts, sender);
 }
 
 /// Like [`send`], for a store with revisions, which accepts arbitrary bytes.
-pub fn send_all(input: impl Read, format: Option<Format>, to: &Sender<Result<(Batch, BinaryBatch), String>>) {
-    send_batches(|on_entry| read_all(input, format, on_entry), |texts, others| (texts, others), to);
+pub fn send_all(
+    input: impl Read,
+    format: Option<Format>,
+    sender: &Sender<Result<(Batch, BinaryBatch), ReadError<Infallible>>>,
+) {
+    send_batches(|on_entry| read_all(input, format, on_entry), |texts, binary| (texts, binary), sender);
 }
 
 /// The receiver was dropped.
@@ -39,38 +44,38 @@ type EntrySink<'a> = dyn FnMut(AnyEntry) -> Result<(), ReceiverDropped> + 'a;
 fn send_batches<T>(
     read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
     batch: impl Fn(Batch, BinaryBatch) -> T,
-    to: &Sender<Result<T, String>>,
+    sender: &Sender<Result<T, ReadError<Infallible>>>,
 ) {
     let mut texts = Batch::new();
-    let mut others = BinaryBatch::new();
+    let mut binary = BinaryBatch::new();
     let mut bytes = 0;
-    let done = read(&mut |entry| {
+    let result = read(&mut |entry| {
         let (key, length) = match &entry {
             AnyEntry::Text(Entry { key, value }) => (key.as_bytes(), key.len() + value.len()),
             AnyEntry::Other(key, value) => (&key[..], key.len() + value.len()),
         };
         let exists =
-            others.contains_key(key) || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
-        if texts.len() + others.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || exists {
+            binary.contains_key(key) || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
+        if texts.len() + binary.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || exists {
             bytes = 0;
-            let full = batch(std::mem::take(&mut texts), std::mem::take(&mut others));
-            to.blocking_send(Ok(full)).map_err(|_| ReceiverDropped)?;
+            let full = batch(std::mem::take(&mut texts), std::mem::take(&mut binary));
+            sender.blocking_send(Ok(full)).map_err(|_| ReceiverDropped)?;
         }
         bytes += length;
         match entry {
             AnyEntry::Text(Entry { key, value }) => drop(texts.insert(key, value)),
-            AnyEntry::Other(key, value) => drop(others.insert(key, value)),
+            AnyEntry::Other(key, value) => drop(binary.insert(key, value)),
         }
         Ok(())
     });
-    let error = match done {
+    let error = match result {
         Ok(()) => None,
-        Err(ReadError::Invalid(reason)) => Some(Err(reason)),
+        Err(ReadError::Invalid(reason)) => Some(Err(ReadError::Invalid(reason))),
         Err(ReadError::Stopped(ReceiverDropped)) => return,
     };
-    let rest = Some(Ok(batch(texts, others))).filter(|_| bytes > 0);
+    let rest = Some(Ok(batch(texts, binary))).filter(|_| bytes > 0);
     for last in rest.into_iter().chain(error) {
-        if to.blocking_send(last).is_err() {
+        if sender.blocking_send(last).is_err() {
             return;
         }
     }

@@ -38,7 +38,8 @@ impl Export {
     pub fn add_other(&mut self, key: &[u8], value: &[u8], revision: i64, out: &mut Vec<u8>) {
         out.extend_from_slice(if self.others { b",\n" } else { b"\n},\"kvs\":[\n" });
         self.others = true;
-        let (key, value) = (STANDARD.encode(key), STANDARD.encode(value));
+        let key = STANDARD.encode(key);
+        let value = STANDARD.encode(value);
         let entry = format!(r#"{{"key":"{key}","value":"{value}","mod_revision":{revision}}}"#);
         out.extend_from_slice(entry.as_bytes());
     }

@@ -139,7 +139,7 @@ pub enum Format {
 }
 
 /// Why reading a file failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError<E> {
     /// The file is invalid. The message contains the line number.
     #[error("{0}")]

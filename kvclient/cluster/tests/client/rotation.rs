@@ -28,17 +28,21 @@ fn advance(folder: &TempDir, server: &str, new: &Authority, step: Step) {
 
 #[test]
 fn certificates_are_renewed_every_year_and_for_new_names() {
-    let (folder, year) = (tempfile::tempdir().expect("a directory"), current_year());
-    let (path, mut server) = (folder.path(), [holder("s1", true)]);
+    let folder = tempfile::tempdir().expect("a directory");
+    let year = current_year();
+    let path = folder.path();
+    let mut server = [holder("s1", true)];
     let update = |server: &[_], year| {
         keep_current(path, server, year).expect("the files are usable");
         fs::read(path.join("s1.pem")).expect("the certificate exists")
     };
     make(path, &[], year - 1).expect("the directory is writable");
     let old_authority = fs::read(path.join("ca.pem")).expect("the authority exists");
-    let (first, before) = (update(&server, year - 1), load_tls(path, "s1").expiry());
+    let first = update(&server, year - 1);
+    let before = load_tls(path, "s1").expiry();
     assert_eq!(update(&server, year - 1), first);
-    let (renewed, after) = (update(&server, year), load_tls(path, "s1").expiry());
+    let renewed = update(&server, year);
+    let after = load_tls(path, "s1").expiry();
     assert!(after.certificate > before.certificate && after.authority > before.authority);
     server[0].hosts.push("10.0.0.1".to_owned());
     assert_ne!(update(&server, year), renewed);
@@ -49,7 +53,9 @@ fn certificates_are_renewed_every_year_and_for_new_names() {
 
 #[test]
 fn a_certificate_that_is_not_valid_now_is_replaced() {
-    let (year, server, foreign) = (current_year(), [holder("s1", true)], folder_with("s1", None));
+    let year = current_year();
+    let server = [holder("s1", true)];
+    let foreign = folder_with("s1", None);
     let copy = |path: &Path, name| fs::copy(foreign.path().join(name), path.join(name)).map(drop);
     type Damage<'a> = &'a dyn Fn(&Path) -> std::io::Result<()>;
     let damages: [(&str, Damage<'_>); 6] = [
@@ -82,7 +88,8 @@ async fn servers_that_are_one_step_apart_accept_each_other() {
         // Neither a repeated step nor the yearly renewal skips ahead.
         advance(&ahead, "s1", &new, step);
         keep_current(ahead.path(), &[holder("s1", true)], current_year() + 1).expect("the files are usable");
-        let (s1, s2) = (load_tls(ahead.path(), "s1"), load_tls(behind.path(), "s2"));
+        let s1 = load_tls(ahead.path(), "s1");
+        let s2 = load_tls(behind.path(), "s2");
         assert_eq!(handshake(&s1, &s2, ANY_SERVER).await, Some(true), "{step:?}");
         assert_eq!(handshake(&s2, &s1, ANY_SERVER).await, Some(false), "{step:?}");
         assert!(handshake(&load_tls(ahead.path(), "kv"), &s1, ANY_SERVER).await.is_some(), "{step:?}");
@@ -94,18 +101,20 @@ async fn servers_that_are_one_step_apart_accept_each_other() {
 
 #[tokio::test]
 async fn only_connections_of_the_old_ca_end() {
-    let (folder, new) = (folder_with("s1", None), Authority::generate(current_year()).expect("a new CA"));
+    let folder = folder_with("s1", None);
+    let new = Authority::generate(current_year()).expect("a new CA");
     let old_client = load_tls(folder.path(), "kv");
     let accept = async |client: kv_cluster::Tls, server: &kv_cluster::Tls| {
-        let (calling, serving) = duplex(1 << 16);
-        let (_stream, accepted) = tokio::join!(client.connect(calling, ANY_SERVER), server.accept(serving));
+        let (client_stream, server_stream) = duplex(1 << 16);
+        let (_stream, accepted) =
+            tokio::join!(client.connect(client_stream, ANY_SERVER), server.accept(server_stream));
         Trust::new(server, Some(accepted.expect("the client is trusted").1))
     };
     advance(&folder, "s1", &new, Step::TrustsBoth);
     renew(folder.path(), &[holder("kv", false)], current_year()).expect("the new CA issues it");
     let server = load_tls(folder.path(), "s1");
-    let (mut old, mut current) =
-        (accept(old_client, &server).await, accept(load_tls(folder.path(), "kv"), &server).await);
+    let mut old = accept(old_client, &server).await;
+    let mut current = accept(load_tls(folder.path(), "kv"), &server).await;
     assert!(old.holds() && current.holds());
     advance(&folder, "s1", &new, Step::Finished);
     timeout(10 * RELOAD_TIME, old.ended()).await.expect("the connection ends");

@@ -35,8 +35,8 @@ pub(crate) async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<
         stream.write_u8(1).await.ok()?;
         Some(peer.is_valid_for(&server_name("s1")))
     };
-    let (client_result, served) = tokio::join!(client, server_side);
-    client_result.and(served)
+    let (client_result, server_result) = tokio::join!(client, server_side);
+    client_result.and(server_result)
 }
 
 #[tokio::test]
@@ -204,8 +204,8 @@ async fn response_arrives_while_the_request_is_still_being_sent() {
     let at = listener.local_addr().expect("a port");
     let caller = async {
         let mut caller = TcpStream::connect(at).await.expect("the server is listening");
-        for piece in ["GET", " /kv/a", " HTTP/1.1\r\n", "host: localhost\r\n\r\n"] {
-            caller.write_all(piece.as_bytes()).await.expect("the connection is open");
+        for chunk in ["GET", " /kv/a", " HTTP/1.1\r\n", "host: localhost\r\n\r\n"] {
+            caller.write_all(chunk.as_bytes()).await.expect("the connection is open");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         let mut answer = String::new();
@@ -231,17 +231,17 @@ fn certificate_expiry_is_reported() {
     let in_2040 = new_year(70 * 365 + 17);
     make(folder.path(), &[holder("s1", true)], 2020).expect("the certificates are created");
     make(folder.path(), &[holder("s2", true)], 2030).expect("the certificates are created");
-    let ends = |certificate, authority| Expiry { certificate, authority };
-    assert_eq!(load_tls(folder.path(), "s1").expiry(), ends(in_2030, in_2030));
-    assert_eq!(load_tls(folder.path(), "s2").expiry(), ends(in_2040, in_2030));
+    let expiry = |certificate, authority| Expiry { certificate, authority };
+    assert_eq!(load_tls(folder.path(), "s1").expiry(), expiry(in_2030, in_2030));
+    assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(in_2040, in_2030));
     // During CA rotation, only the CA that issued the certificate counts.
     make(newer.path(), &[holder("s3", true)], 2030).expect("the certificates are created");
     let authority = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
     let both_authorities = authority(newer.path()) + &authority(folder.path());
     std::fs::write(folder.path().join("ca.pem"), &both_authorities).expect("the file is replaced");
     std::fs::write(newer.path().join("ca.pem"), both_authorities).expect("the file is replaced");
-    assert_eq!(load_tls(folder.path(), "s2").expiry(), ends(in_2040, in_2030));
-    assert_eq!(load_tls(newer.path(), "s3").expiry(), ends(in_2040, in_2040));
+    assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(in_2040, in_2030));
+    assert_eq!(load_tls(newer.path(), "s3").expiry(), expiry(in_2040, in_2040));
 }
 
 #[test]

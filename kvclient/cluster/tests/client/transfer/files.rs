@@ -1,21 +1,21 @@
 //! Reads realistic handwritten and generated files, and checks the errors reported for invalid files.
 
-use kv_cluster::transfer::{AnyEntry, Entry, Export, Format, read, read_all};
+use kv_cluster::transfer::{AnyEntry, Entry, Export, Format, ReadError, read, read_all};
 
-pub(super) fn entries(file: impl AsRef<[u8]>) -> Result<Vec<(String, String)>, String> {
+pub(super) fn entries(file: impl AsRef<[u8]>) -> Result<Vec<(String, String)>, ReadError<&'static str>> {
     entries_in_format(file, None)
 }
 
 fn entries_in_format(
     file: impl AsRef<[u8]>,
     format: Option<Format>,
-) -> Result<Vec<(String, String)>, String> {
+) -> Result<Vec<(String, String)>, ReadError<&'static str>> {
     let mut entries = Vec::new();
     let on_entry = |Entry { key, value }: Entry| {
         entries.push((key, value));
         Ok::<_, &str>(())
     };
-    read(file.as_ref(), format, on_entry).map_err(|error| error.to_string())?;
+    read(file.as_ref(), format, on_entry)?;
     Ok(entries)
 }
 
@@ -34,7 +34,7 @@ fn an_export_round_trips() {
     Export::begin(0, &mut empty).end(&mut empty);
     assert_eq!(entries(&empty), Ok(Vec::new()));
     file.truncate(file.len() - 3);
-    assert!(entries(&file).unwrap_err().starts_with("EOF while parsing"));
+    assert!(entries(&file).unwrap_err().to_string().starts_with("EOF while parsing"));
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn binary_values_follow_the_keys_of_an_export() {
     let others = others.iter().map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()));
     let text = AnyEntry::Text(Entry { key: "a".to_owned(), value: "1".to_owned() });
     assert_eq!(read, [text].into_iter().chain(others).collect::<Vec<_>>());
-    assert!(entries(&file).unwrap_err().starts_with("the value of \"c\" is not valid UTF-8"));
+    assert!(entries(&file).unwrap_err().to_string().starts_with("the value of \"c\" is not valid UTF-8"));
     file.truncate(file.len() - 3);
     assert!(entries(&file).is_err(), "accepted a truncated file");
 }
@@ -121,7 +121,7 @@ fn invalid_files_are_rejected_with_the_line() {
             "line 1: expected JSON, or a key and a value separated by a comma",
         ),
     ] {
-        let message = entries(file).expect_err(file);
+        let message = entries(file).expect_err(file).to_string();
         assert!(message.starts_with(error), "{message}");
     }
     let semicolons = Some(Format::Csv { delimiter: Some(b';') });
@@ -130,16 +130,16 @@ fn invalid_files_are_rejected_with_the_line() {
 
 #[test]
 fn base64_entries_are_decoded() {
-    let listed = r#"{"keyBase64":"/wA=","value":"1"}{"key":"a","valueBase64":"/g=="}{"keyBase64":"Yg==","valueBase64":""}"#;
+    let list = r#"{"keyBase64":"/wA=","value":"1"}{"key":"a","valueBase64":"/g=="}{"keyBase64":"Yg==","valueBase64":""}"#;
     let mut decoded = Vec::new();
     let on_entry = |entry| {
         decoded.push(entry);
         Ok::<_, &str>(())
     };
-    read_all(listed.as_bytes(), None, on_entry).expect("the entries are valid");
+    read_all(list.as_bytes(), None, on_entry).expect("the entries are valid");
     let others = [(&b"\xff\0"[..], &b"1"[..]), (b"a", b"\xfe"), (b"b", b"")];
     assert_eq!(decoded, others.map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec())));
-    let error = entries(r#"{"keyBase64":"a b","value":"1"}"#).expect_err("invalid base64");
+    let error = entries(r#"{"keyBase64":"a b","value":"1"}"#).expect_err("invalid base64").to_string();
     assert!(error.starts_with("\"a b\" is not valid base64"), "{error}");
 }
 
@@ -191,7 +191,9 @@ fn the_order_of_fields_does_not_change_what_is_imported() {
             let fields: Vec<_> = names.iter().map(|name| format!(r#""{name}":"x""#)).collect();
             match entries(format!("{{{}}}", fields.join(","))) {
                 Ok(pairs) => assert!(is_flat && pairs.iter().map(|(key, _)| key).eq(&names), "{pairs:?}"),
-                Err(error) => assert!(!is_flat && error.contains("is ambiguous"), "{names:?}: {error}"),
+                Err(error) => {
+                    assert!(!is_flat && error.to_string().contains("is ambiguous"), "{names:?}: {error}")
+                }
             }
         }
     }
@@ -211,7 +213,7 @@ fn lines_of_other_formats_are_not_csv() {
         // Only the file name reveals that these lines come from a crontab.
         ("0,30 * * * * backup\n", Some(Format::JsonOrCsvWithHeader)),
     ] {
-        let error = entries_in_format(file, format).expect_err(file);
+        let error = entries_in_format(file, format).expect_err(file).to_string();
         assert!(error.contains("the file may not be CSV. Add the header"), "{error}");
     }
     let expected = Ok(vec![("user: 1".to_owned(), "x".to_owned())]);

@@ -65,7 +65,7 @@ fn consul_and_etcd_exports_are_decoded() {
         };
         let exported =
             map_pairs(&|key, value| json!({"key": key, "flags": 0, "value": STANDARD.encode(value)}));
-        let answered = map_pairs(
+        let response = map_pairs(
             &|key, value| json!({"LockIndex": 0, "Key": key, "Flags": 0, "Value": encoded_or_null(value), "CreateIndex": 8, "ModifyIndex": 9}),
         );
         let kvs = map_pairs(&|key, value| {
@@ -78,7 +78,7 @@ fn consul_and_etcd_exports_are_decoded() {
         });
         let header =
             json!({"cluster_id": 14841639068965178418u64, "member_id": 1, "revision": 5, "raft_term": 2});
-        for file in [exported, answered, json!({"header": header, "kvs": kvs, "count": 4})] {
+        for file in [exported, response, json!({"header": header, "kvs": kvs, "count": 4})] {
             assert_eq!(entries(file.to_string().as_bytes()), Ok(pairs.clone()), "{file}");
             assert_eq!(entries(format!("{file:#}").as_bytes()), Ok(pairs.clone()), "{file}");
         }
@@ -90,7 +90,7 @@ fn consul_and_etcd_exports_are_decoded() {
         let bytes: [u8; 4] = random.random();
         if std::str::from_utf8(&bytes).is_err() {
             let file = json!([{"key": "photo", "flags": 0, "value": STANDARD.encode(bytes)}]).to_string();
-            let error = entries(file.as_bytes()).expect_err(&file);
+            let error = entries(file.as_bytes()).expect_err(&file).to_string();
             assert!(error.starts_with("the value of \"photo\" is not valid UTF-8"), "{error}");
         }
     }
