@@ -1,6 +1,7 @@
 //! Draws a chart of a run: operations per second and latency over time.
 
 use crate::report::{Report, Slice};
+use anyhow::Context;
 use plotters::coord::Shift;
 use plotters::drawing::DrawingAreaErrorKind;
 use plotters::prelude::{
@@ -20,23 +21,23 @@ type DataSeries = (&'static str, RGBColor, fn(&Slice) -> f64);
 ///
 /// # Errors
 /// Returns an error if drawing fails, which is a bug in this program.
-pub fn draw(report: &Report) -> Result<String, String> {
+pub fn draw(report: &Report) -> anyhow::Result<String> {
     let mut svg = String::new();
     let area = SVGBackend::with_string(&mut svg, (900, 560)).into_drawing_area();
     let result = area.fill(&WHITE).and_then(|()| {
-        let (above, below) = area.split_vertically(280);
+        let (upper, lower) = area.split_vertically(280);
         let title = format!("operations per second, {} clients, {}", report.asked.clients, report.asked.mix);
-        chart(&above, &title, &report.slices, &[("done", BLUE, Slice::per_second), ("failed", RED, failed)])?;
+        chart(&upper, &title, &report.slices, &[("done", BLUE, Slice::per_second), ("failed", RED, failed)])?;
         let times: [DataSeries; 3] = [
             ("99%", RED, |slice| slice.latency.p99_ms),
             ("95%", ORANGE, |slice| slice.latency.p95_ms),
             ("median", BLUE, |slice| slice.latency.p50_ms),
         ];
-        chart(&below, "latency in milliseconds", &report.slices, &times)?;
+        chart(&lower, "latency in milliseconds", &report.slices, &times)?;
         area.present()
     });
     drop(area);
-    result.map_err(|error| format!("cannot draw the chart: {error}"))?;
+    result.context("cannot draw the chart")?;
     Ok(svg)
 }
 

@@ -20,10 +20,10 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn create(path: &Path) -> io::Result<History> {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let header = Header {
             schema: SCHEMA,
-            run: RunId { name: "load".to_owned(), seed: u64::try_from(since.as_nanos()).unwrap_or(0) },
+            run: RunId { name: "load".to_owned(), seed: u64::try_from(unix_time.as_nanos()).unwrap_or(0) },
             kit: env!("CARGO_PKG_VERSION").to_owned(),
             servers: Vec::new(),
             voters: Vec::new(),

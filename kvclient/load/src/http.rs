@@ -42,9 +42,9 @@ pub struct HttpClient {
 impl Store for Http {
     type Client = HttpClient;
 
-    async fn connect(&self, clients: Range<usize>) -> Result<Vec<HttpClient>, String> {
+    async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<HttpClient>> {
         if self.servers.is_empty() {
-            return Err("no server address given; specify at least one".to_owned());
+            anyhow::bail!("no server address given; specify at least one");
         }
         let mut entries = Vec::new();
         for number in clients {
@@ -62,9 +62,7 @@ impl Store for Http {
                 }
                 client.at += 1;
             }
-            if client.connection.is_none() {
-                return Err(last_error);
-            }
+            anyhow::ensure!(client.connection.is_some(), last_error);
             entries.push(client);
         }
         Ok(entries)
@@ -109,14 +107,14 @@ impl HttpClient {
         let mut out = std::mem::take(&mut self.buffer);
         out.clear();
         let key = utf8_percent_encode(call.key(), RESERVED);
-        let written = write!(out, "{method} /kv/{key} HTTP/1.1\r\nhost: {}\r\n", self.server());
-        let written = written.and_then(|()| match body {
+        let result = write!(out, "{method} /kv/{key} HTTP/1.1\r\nhost: {}\r\n", self.server());
+        let result = result.and_then(|()| match body {
             Some((kind, body)) => {
                 write!(out, "content-type: {kind}\r\ncontent-length: {}\r\n\r\n{body}", body.len())
             }
             None => write!(out, "\r\n"),
         });
-        written.expect("writing to memory cannot fail");
+        result.expect("writing to memory cannot fail");
         self.buffer = out;
     }
 
@@ -168,8 +166,8 @@ impl Client for HttpClient {
             return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));
         }
         self.write(&call);
-        let within = self.http.timeout;
-        let answer = timeout(within, self.exchange()).await;
+        let limit = self.http.timeout;
+        let answer = timeout(limit, self.exchange()).await;
         let (status, body_start) = match answer.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
             Ok(answer) => answer,
             Err(error) => {

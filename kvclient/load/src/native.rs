@@ -6,7 +6,7 @@
 
 use crate::store::{Client, OperationError, Store};
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
-use kv_cluster::protocol::Lease;
+use kv_cluster::protocol::ClientIdLease;
 use kv_cluster::{Cluster, ClusterError, Options};
 use kvclient::protocol::{KvRpcRequest, KvRpcResponse};
 use kvclient::{KvClient, KvError, Patience};
@@ -61,7 +61,8 @@ impl Native {
         let mut clients = Vec::new();
         let mut connections = Connections::new();
         for number in numbers {
-            let Lease { client_id, last_op } = cluster.ask(async |node| node.lease(context()).await).await?;
+            let ClientIdLease { client_id, last_op } =
+                cluster.ask(async |node| node.lease(context()).await).await?;
             let me = Node::Client(client_id);
             // Every connection to a server is shared by the same number of clients.
             if clients.len().is_multiple_of(self.share.max(1) * members.len()) {
@@ -82,8 +83,8 @@ impl Native {
 impl Store for Native {
     type Client = KvClient;
 
-    async fn connect(&self, clients: Range<usize>) -> Result<Vec<KvClient>, String> {
-        self.clients(clients).await.map_err(|error| error.to_string())
+    async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<KvClient>> {
+        self.clients(clients).await.map_err(|error| anyhow::anyhow!("{error}"))
     }
 }
 

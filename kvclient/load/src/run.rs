@@ -38,12 +38,12 @@ pub enum LoadError {
     #[error("{0}")]
     Connect(String),
     /// The history cannot be written.
-    #[error("cannot write the history to {}: {why}", path.display())]
+    #[error("cannot write the history to {}: {error}", path.display())]
     History {
         /// The file.
         path: PathBuf,
         /// The cause.
-        why: io::Error,
+        error: io::Error,
     },
     /// A thread or its runtime cannot be started.
     #[error("cannot start a client thread: {0}")]
@@ -85,7 +85,7 @@ struct Shared {
 /// Returns an error if the plan is invalid, no server can be reached at the start, or the history cannot be written.
 pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -> Result<Report, LoadError> {
     plan.check()?;
-    let failed = |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), why: error };
+    let failed = |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
     let history = plan.history.as_deref().map(History::create).transpose().map_err(failed)?.map(Arc::new);
     let threads = plan.threads.min(plan.clients);
     let (ready, connected) = mpsc::channel();
@@ -105,14 +105,14 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
                 labrpc::real::run(run_thread(store, clients, ready.clone(), started, report_sender))
             {
                 // The run cannot start without this thread's runtime.
-                let _ = ready.send(Err(error.to_string()));
+                let _ = ready.send(Err(error.into()));
             }
         })?);
     }
     drop((ready, report_sender));
     for _ in 0..threads {
-        let reached = connected.recv().unwrap_or_else(|_| Err("a client thread panicked".to_owned()));
-        reached.map_err(LoadError::Connect)?;
+        let result = connected.recv().unwrap_or_else(|_| Err(anyhow::anyhow!("a client thread panicked")));
+        result.map_err(|error| LoadError::Connect(format!("{error:#}")))?;
     }
 
     let start = Instant::now();
@@ -195,16 +195,16 @@ fn gather(
 async fn run_thread<S: Store>(
     store: S,
     numbers: Range<usize>,
-    ready: mpsc::Sender<Result<(), String>>,
+    ready: mpsc::Sender<anyhow::Result<()>>,
     started: oneshot::Receiver<Arc<Shared>>,
     report_sender: mpsc::Sender<ThreadReport>,
 ) {
     let clients = store.connect(numbers.clone()).await;
-    let (clients, reached) = match clients {
+    let (clients, result) = match clients {
         Ok(clients) => (clients, Ok(())),
         Err(error) => (Vec::new(), Err(error)),
     };
-    let _ = ready.send(reached);
+    let _ = ready.send(result);
     // If another thread could not reach a server, the run does not start.
     let Ok(shared) = started.await else { return };
     let tally = Rc::new(RefCell::new(Tally::default()));

@@ -12,8 +12,8 @@ pub trait Store: Clone + Send + 'static {
     /// first server, so that every store receives an evenly distributed load.
     ///
     /// # Errors
-    /// Returns an error message that names the unreachable server and the cause.
-    fn connect(&self, clients: Range<usize>) -> impl Future<Output = Result<Vec<Self::Client>, String>>;
+    /// Returns an error that names the unreachable server and the cause.
+    fn connect(&self, clients: Range<usize>) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>>;
 }
 
 /// A client. It runs one operation at a time.

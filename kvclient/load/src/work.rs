@@ -2,6 +2,7 @@
 //!
 //! Invariant: every written value is unique within a run, so that its history can be checked.
 
+use anyhow::{Context, bail, ensure};
 use raftlab_types::{KvCall, KvOutcome};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -63,10 +64,10 @@ impl Mix {
     }
 
     fn draw(&self, random: &mut Pcg64Mcg) -> Kind {
-        let mut left = random.random_range(0..self.0.values().sum());
+        let mut remaining = random.random_range(0..self.0.values().sum());
         for (kind, share) in &self.0 {
-            match left.checked_sub(*share) {
-                Some(rest) => left = rest,
+            match remaining.checked_sub(*share) {
+                Some(rest) => remaining = rest,
                 None => return *kind,
             }
         }
@@ -82,33 +83,30 @@ impl Default for Mix {
 }
 
 impl FromStr for Mix {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<Mix, String> {
+    fn from_str(text: &str) -> anyhow::Result<Mix> {
         let mut shares = BTreeMap::new();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
             let (name, share) = part.split_once('=').unwrap_or((part, "1"));
             let name = name.trim();
             let kind = Kind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name));
-            let kind = kind.ok_or_else(|| {
+            let kind = kind.with_context(|| {
                 format!("unknown operation `{name}`; expected get, put, append, cas or delete")
             })?;
             let share = share.trim().parse::<u32>().ok().filter(|share| *share <= 1_000_000);
-            let share = share.ok_or_else(|| {
+            let share = share.with_context(|| {
                 format!(
                     "invalid weight in `{part}`; expected a number from 0 to 1000000, for example {name}=3"
                 )
             })?;
-            if shares.insert(kind, share).is_some() {
-                return Err(format!("duplicate operation `{name}`"));
-            }
+            ensure!(shares.insert(kind, share).is_none(), "duplicate operation `{name}`");
         }
         shares.retain(|_, share| *share > 0);
-        if shares.is_empty() {
-            return Err(
-                "the mix contains no operations; specify at least one, for example put=1,get=3".to_owned()
-            );
-        }
+        ensure!(
+            !shares.is_empty(),
+            "the mix contains no operations; specify at least one, for example put=1,get=3"
+        );
         Ok(Mix(shares))
     }
 }
@@ -136,14 +134,14 @@ pub enum KeyDistribution {
 }
 
 impl FromStr for KeyDistribution {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<KeyDistribution, String> {
+    fn from_str(text: &str) -> anyhow::Result<KeyDistribution> {
         match text.to_ascii_lowercase().as_str() {
             "uniform" => Ok(KeyDistribution::Uniform),
             "skewed" => Ok(KeyDistribution::Skewed),
             "each" => Ok(KeyDistribution::Each),
-            _ => Err(format!("unknown key distribution `{text}`; expected uniform, skewed or each")),
+            _ => bail!("unknown key distribution `{text}`; expected uniform, skewed or each"),
         }
     }
 }
@@ -247,13 +245,13 @@ impl CallGenerator {
 
     /// Records the value of the last operation's key, if it is known.
     pub(crate) fn record_outcome(&mut self, call: &KvCall, outcome: &KvOutcome) {
-        let holds = match (call, outcome) {
+        let value = match (call, outcome) {
             (KvCall::Get { .. }, KvOutcome::Value { value }) | (KvCall::Put { value, .. }, _) => value,
             (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => to,
             _ => "",
         };
         if let Some(values) = &mut self.last_values {
-            values.insert(self.key, holds.to_owned());
+            values.insert(self.key, value.to_owned());
         }
     }
 

@@ -31,7 +31,7 @@ struct FakeStore {
 impl Store for FakeStore {
     type Client = FakeStore;
 
-    async fn connect(&self, clients: Range<usize>) -> Result<Vec<FakeStore>, String> {
+    async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<FakeStore>> {
         Ok(clients.map(|_| self.clone()).collect())
     }
 }
@@ -92,12 +92,12 @@ fn operations_are_counted_once_over_all_threads() {
         work: Workload { mix, ..Workload::default() },
         ..plan(20, Length::Operations(2_000))
     };
-    let mut seen = 0;
+    let mut total = 0;
     let report =
-        run(&store, &plan, |slice| seen += slice.operations + slice.failed).expect("the run succeeds");
+        run(&store, &plan, |slice| total += slice.operations + slice.failed).expect("the run succeeds");
     assert_eq!((report.operations, report.failed), (1_995, 5));
     assert_eq!(report.errors, BTreeMap::from([("not now".to_owned(), 5)]));
-    assert_eq!(seen, 2_000, "the progress and the report disagree");
+    assert_eq!(total, 2_000, "the progress and the report disagree");
     assert_eq!(report.kinds.len(), 5);
     assert_eq!(report.kinds.values().map(|kind| kind.operations).sum::<u64>(), 1_995);
     let cas = report.kinds[&Kind::Cas].operations;
@@ -175,9 +175,10 @@ fn invalid_plans_are_rejected() {
 
 #[test]
 fn operation_mixes_are_parsed() {
-    for (text, same) in [("put", "put=1"), (" PUT = 2 , get=3,", "get=3,put=2"), ("cas=1,delete=0", "cas=1")]
+    for (text, normalized) in
+        [("put", "put=1"), (" PUT = 2 , get=3,", "get=3,put=2"), ("cas=1,delete=0", "cas=1")]
     {
-        assert_eq!(text.parse::<Mix>().expect(text).to_string(), same);
+        assert_eq!(text.parse::<Mix>().expect(text).to_string(), normalized);
     }
     for (text, expected_error) in [
         ("", "the mix contains no operation"),
@@ -186,8 +187,8 @@ fn operation_mixes_are_parsed() {
         ("put=-1", "invalid weight in `put=-1`"),
         ("put=1,put=2", "duplicate operation `put`"),
     ] {
-        let error = text.parse::<Mix>().expect_err(text);
+        let error = text.parse::<Mix>().expect_err(text).to_string();
         assert!(error.starts_with(expected_error), "{error}");
     }
-    assert_eq!("Skewed".parse(), Ok(KeyDistribution::Skewed));
+    assert_eq!("Skewed".parse().ok(), Some(KeyDistribution::Skewed));
 }

@@ -32,7 +32,8 @@ fn assert_linearizable(store: &impl Store, folder: &Path, prefix: &str) {
 #[test]
 fn native_protocol_and_http_are_supported() {
     let mut single = Cluster::start(1);
-    let (address, unused_address) = (single.address(1).to_string(), single.address(2).to_string());
+    let address = single.address(1).to_string();
+    let unused_address = single.address(2).to_string();
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
     let handle = single.node(1).handle();
     let forwarder = Forwarder::with(move |context, request| {

@@ -62,7 +62,7 @@ pub(crate) struct EtcdClient {
 impl Store for Etcd {
     type Client = EtcdClient;
 
-    async fn connect(&self, clients: Range<usize>) -> Result<Vec<EtcdClient>, String> {
+    async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<EtcdClient>> {
         let lines = || {
             let line = |server: &String| LazyConnection { server: server.clone(), sender: Mutex::default() };
             Rc::new(self.servers.iter().map(line).collect::<Vec<_>>())
@@ -77,7 +77,7 @@ impl Store for Etcd {
             let form = self.form;
             let timeout = self.timeout;
             let client = EtcdClient { lines, at, form, timeout, token: self.token.clone() };
-            client.sender().await.map_err(|error| format!("cannot connect to a server: {error}"))?;
+            client.sender().await.map_err(|error| anyhow::anyhow!("cannot connect to a server: {error}"))?;
             connected.push(client);
         }
         Ok(connected)
@@ -119,8 +119,8 @@ impl EtcdClient {
                 return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));
             }
         };
-        let within = self.timeout;
-        let answer = timeout(within, exchange(sender, self.request(method), message)).await;
+        let limit = self.timeout;
+        let answer = timeout(limit, exchange(sender, self.request(method), message)).await;
         let answer = answer.unwrap_or_else(|_| Err(OperationError::unknown("request timed out")));
         if answer.is_err() {
             *self.lines[self.at % self.lines.len()].sender.lock().await = None;
@@ -153,10 +153,10 @@ async fn exchange(sender: Sender, request: Request<()>, message: Vec<u8>) -> Cal
     check_status(response.headers())?;
     let mut body = response.into_body();
     let mut answer = Vec::new();
-    while let Some(piece) = body.data().await {
-        let piece = piece.map_err(broken)?;
-        answer.extend_from_slice(&piece);
-        body.flow_control().release_capacity(piece.len()).map_err(broken)?;
+    while let Some(chunk) = body.data().await {
+        let chunk = chunk.map_err(broken)?;
+        answer.extend_from_slice(&chunk);
+        body.flow_control().release_capacity(chunk.len()).map_err(broken)?;
     }
     if let Some(trailers) = body.trailers().await.map_err(broken)? {
         check_status(&trailers)?;
@@ -209,7 +209,8 @@ impl Client for EtcdClient {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
         match call {
             KvCall::Put { key, value } => {
-                let (key, value) = (key.as_bytes(), value.as_bytes());
+                let key = key.as_bytes();
+                let value = value.as_bytes();
                 let (method, message) = match self.form {
                     RequestStyle::Transaction => ("etcdserverpb.KV/Txn", transaction(key, value)),
                     RequestStyle::Single | RequestStyle::Folder => {

@@ -76,9 +76,9 @@ async fn serve(cluster: Rc<Cluster>, number: u32, ready: Rc<Cell<u32>>) -> anyho
     let mut next = Instant::now() + RENEWAL_INTERVAL * (number % 1_000) / 1_000;
     loop {
         sleep_until(next).await;
-        let left = cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
-        if !matches!(left.as_ref().map(|left| left.as_deref()), Ok(Ok([LEASE_TTL_SECONDS]))) {
-            bail!("service {number} failed to renew its lease: {left:?}");
+        let remaining = cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
+        if !matches!(remaining.as_ref().map(|remaining| remaining.as_deref()), Ok(Ok([LEASE_TTL_SECONDS]))) {
+            bail!("service {number} failed to renew its lease: {remaining:?}");
         }
         next += RENEWAL_INTERVAL;
     }
@@ -132,8 +132,8 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
             {}
         other => bail!("some services are not registered: {other:?}"),
     }
-    if let Some(ended) = services.try_join_next() {
-        ended??;
+    if let Some(result) = services.try_join_next() {
+        result??;
     }
     let processors = after.zip(before).map(|(after, before)| (after - before) / time);
     Ok(IdleClientCost { heard_ms, processors, megabytes: raftlab.servers().memory_mb() })

@@ -130,8 +130,8 @@ impl RaftlabCluster {
         }
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let build = ["build", "--profile", "dist", "--quiet", "--package", "raftlab-kvserver"];
-        let built = Command::new(cargo).args(build).status();
-        if !built.is_ok_and(|status| status.success()) {
+        let status = Command::new(cargo).args(build).status();
+        if !status.is_ok_and(|status| status.success()) {
             bail!("cannot build kvserver. Set KVSERVER to the path of the binary");
         }
         // The path of this program is target/release/deps/etcd-….
@@ -329,7 +329,8 @@ impl Side for EtcdCluster {
         let start = |at: usize| {
             let name = format!("m{at}");
             let data = folder.join(format!("m{at}")).display().to_string();
-            let (peer, client) = (url(&peers[at]), url(&clients[at]));
+            let peer = url(&peers[at]);
+            let client = url(&clients[at]);
             let options = [
                 ["--name", &name],
                 ["--data-dir", &data],
@@ -364,8 +365,7 @@ impl Side for EtcdCluster {
     fn leader(&self) -> anyhow::Result<usize> {
         let status_of = async |at: usize| {
             let client = etcd(&self.clients[at..=at]);
-            let mut client =
-                client.connect(0..1).await.map_err(anyhow::Error::msg)?.pop().context("no client")?;
+            let mut client = client.connect(0..1).await?.pop().context("no client")?;
             let status = client.call("etcdserverpb.Maintenance/Status", message(&[])).await;
             let status = status.map_err(|error| anyhow!(error.kind))?;
             let status = status.get(5..).unwrap_or_default();

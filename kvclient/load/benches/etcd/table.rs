@@ -48,7 +48,8 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
         // etcd is always measured with its own protocol.
         let etcd_speeds =
             etcd_results.and_then(|etcd| etcd.speeds.get(&BenchCase { protocol: Protocol::Etcd, ..*cell }));
-        let (rate, late) = (median(speeds, |speed| speed.per_second), median(speeds, |speed| speed.p99_ms));
+        let rate = median(speeds, |speed| speed.per_second);
+        let p99_ms = median(speeds, |speed| speed.p99_ms);
         let other = etcd_speeds
             .map(|rounds| (median(rounds, |speed| speed.per_second), median(rounds, |speed| speed.p99_ms)));
         let show = |number: Option<f64>, digits: usize| {
@@ -71,63 +72,65 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
             &their_cpu.zip(our_cpu).map_or_else(String::new, |(etcd_rate, raftlab_rate)| {
                 format!("1/{:.1}", etcd_rate / raftlab_rate)
             }),
-            &format!("{late:.2}"),
+            &format!("{p99_ms:.2}"),
             &show(other.map(|other| other.1), 2),
-            &show(other.map(|other| late / other.1), 2),
+            &show(other.map(|other| p99_ms / other.1), 2),
             &failed.to_string(),
         ]);
     }
     for (name, results) in [("raftlab", Some(raftlab)), ("etcd", etcd_results)] {
         let Some(results) = results else { continue };
-        writeln!(text, "\n{name}").expect("writing to a string cannot fail");
-        if let Some(idle_clients) = &results.idle_clients {
-            let used =
-                idle_clients.processors.map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
-            writeln!(
-                text,
-                "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU across all \
-                 servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
-                memory(idle_clients.megabytes),
-                idle_clients.heard_ms
-            )
-            .expect("writing to a string cannot fail");
-        }
-        if results.failovers.is_empty() {
-            continue;
-        }
-        let silence = median(&results.failovers, |failover| failover.silence_ms);
-        let verdicts: Vec<&str> = results.failovers.iter().map(|failover| &*failover.history).collect();
-        writeln!(
-            text,
-            "  leader killed: {silence:.0} ms until the next successful operation; {}",
-            verdicts.join(", ")
-        )
-        .expect("writing to a string cannot fail");
-        if !results.replaced.is_empty() {
-            let longest = |field: fn(&ReplacementLatency) -> f64| median(&results.replaced, field);
-            writeln!(
-                text,
-                "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
-                longest(|cost| cost.follower_ms),
-                longest(|cost| cost.leader_ms)
-            )
-            .expect("writing to a string cannot fail");
-        }
-        if let Some(large_store) = &results.large_store {
-            writeln!(
-                text,
-                "  {} keys: written in {:.0} s; memory {}\n  all servers killed: {:.0} ms from restart to \
-                 the first write; memory {}",
-                large_store.keys,
-                large_store.seconds,
-                memory(large_store.megabytes),
-                large_store.restart_ms,
-                memory(large_store.megabytes_after)
-            )
-            .expect("writing to a string cannot fail");
-        }
+        write_other_results(&mut text, name, results).expect("writing to a string cannot fail");
     }
     text
+}
+
+/// Writes the results that are not part of the table.
+fn write_other_results(text: &mut String, name: &str, results: &Results) -> std::fmt::Result {
+    writeln!(text, "\n{name}")?;
+    if let Some(idle_clients) = &results.idle_clients {
+        let used =
+            idle_clients.processors.map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
+        writeln!(
+            text,
+            "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU across all \
+                 servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
+            memory(idle_clients.megabytes),
+            idle_clients.heard_ms
+        )?;
+    }
+    if results.failovers.is_empty() {
+        return Ok(());
+    }
+    let silence = median(&results.failovers, |failover| failover.silence_ms);
+    let verdicts: Vec<&str> = results.failovers.iter().map(|failover| &*failover.history).collect();
+    writeln!(
+        text,
+        "  leader killed: {silence:.0} ms until the next successful operation; {}",
+        verdicts.join(", ")
+    )?;
+    if !results.replaced.is_empty() {
+        let longest = |field: fn(&ReplacementLatency) -> f64| median(&results.replaced, field);
+        writeln!(
+            text,
+            "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
+            longest(|cost| cost.follower_ms),
+            longest(|cost| cost.leader_ms)
+        )?;
+    }
+    if let Some(large_store) = &results.large_store {
+        writeln!(
+            text,
+            "  {} keys: written in {:.0} s; memory {}\n  all servers killed: {:.0} ms from restart to \
+                 the first write; memory {}",
+            large_store.keys,
+            large_store.seconds,
+            memory(large_store.megabytes),
+            large_store.restart_ms,
+            memory(large_store.megabytes_after)
+        )?;
+    }
+    Ok(())
 }
 
 fn memory(usage: Option<(f64, f64)>) -> String {

@@ -40,10 +40,10 @@ async fn watch(
     }
     let mut body = response.await?.into_body();
     let mut pending = Vec::new();
-    while let Some(piece) = body.data().await {
-        let piece = piece?;
-        pending.extend_from_slice(&piece);
-        body.flow_control().release_capacity(piece.len())?;
+    while let Some(chunk) = body.data().await {
+        let chunk = chunk?;
+        pending.extend_from_slice(&chunk);
+        body.flow_control().release_capacity(chunk.len())?;
         while let Some(length) = pending.get(1..5) {
             let end = 5 + length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
             let Some(answer) = pending.get(5..end) else { break };
@@ -68,7 +68,7 @@ pub(crate) async fn watchers(
     let mut streams = JoinSet::new();
     // Each of these clients has its own connection.
     let store = Etcd { share: 1, ..store };
-    for client in store.connect(0..watchers / WATCHERS_PER_STREAM).await.map_err(anyhow::Error::msg)? {
+    for client in store.connect(0..watchers / WATCHERS_PER_STREAM).await? {
         let sender = client.sender().await?;
         streams.spawn_local(watch(sender, client.request("etcdserverpb.Watch/Watch"), received.clone()));
     }
@@ -80,7 +80,7 @@ pub(crate) async fn watchers(
         }
     };
     timeout(max_wait, created).await.map_err(|_| anyhow!("some watchers were not created"))?;
-    let mut writer = store.connect(0..1).await.map_err(anyhow::Error::msg)?.pop().context("no client")?;
+    let mut writer = store.connect(0..1).await?.pop().context("no client")?;
     let cpu_before = servers.cpu_seconds();
     let start = Instant::now();
     let before = received.events.get();
