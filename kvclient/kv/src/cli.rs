@@ -293,63 +293,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             Requester::new(servers, Options { credentials: Some(fallback.ok_or(refusal)?), ..options });
         requester.check_login().await?;
     }
-    let request = |name, seconds| kv_cluster::lock::LockRequest { name, seconds, timeout };
     let explains_itself = matches!(command, Command::Status { .. });
-    let done = match command {
-        Command::Put { key, value, lease } => keys::put(&requester, key, value, lease).await,
-        Command::Get { key: prefix, json, rev, prefix: true, .. } | Command::List { prefix, json, rev } => {
-            keys::list(&requester, Selection { prefix: &prefix, consistency, revision: rev }, json).await
-        }
-        Command::Get { key, json, raw, rev: Some(revision), .. } => {
-            keys::get_at(&requester, key, revision, keys::OutputFormat::new(json, raw)).await
-        }
-        Command::Txn { json } => store::txn(&requester, json).await,
-        Command::Watch { selection, rev, json } => store::watch(&requester, &selection, rev, json).await,
-        Command::Lease(LeaseCommand::Grant { seconds }) => match requester.grant(seconds).await {
-            Ok(lease) => show::print(&format!("{lease:x}\n")),
-            Err(error) => Err(error),
-        },
-        Command::Lease(LeaseCommand::Renew { lease }) => match requester.renew(lease).await {
-            Ok(seconds) => show::print(&format!("{seconds} s\n")),
-            Err(error) => Err(error),
-        },
-        Command::Lease(LeaseCommand::KeepAlive { lease }) => store::keep_alive(&requester, lease).await,
-        Command::Lease(LeaseCommand::List { json }) => store::leases(&requester, json).await,
-        Command::Lease(LeaseCommand::Revoke { lease }) => requester.revoke(lease).await,
-        Command::Lease(LeaseCommand::Show { lease }) => store::remaining(&requester, lease).await,
-        Command::Lock { name, ttl, command } => {
-            match lock::lock(&requester, request(&name, ttl), &command).await {
-                Ok(Some(code)) if code != 0 => std::process::exit(code),
-                ended => ended.map(drop),
-            }
-        }
-        Command::Service(command) => match service::main(&requester, command).await {
-            Ok(Some(code)) if code != 0 => std::process::exit(code),
-            ended => ended.map(drop),
-        },
-        Command::Elect { name, value: Some(value), ttl } => {
-            lock::elect(&requester, request(&name, ttl), &value).await
-        }
-        Command::Elect { name, value: None, .. } => lock::leader(&requester, &name).await,
-        Command::Get { key, json, raw, rev: None, .. } => {
-            keys::get(&requester, key, consistency, keys::OutputFormat::new(json, raw)).await
-        }
-        Command::Compact { revision } => store::compact(&requester, revision).await,
-        Command::Delete { selection } if selection.prefix => store::delete_all(&requester, &selection).await,
-        Command::Delete { selection } => keys::delete(&requester, selection.key).await,
-        Command::Append { key, value } => keys::append(&requester, key, value).await,
-        Command::Cas { key, from, to } => keys::cas(&requester, key, from, to).await,
-        Command::Export { file, prefix, revision } => {
-            transfer::export(
-                &requester,
-                file.as_deref(),
-                Selection { prefix: &prefix, consistency, revision },
-            )
-            .await
-        }
-        Command::Backup { file } => backup::backup(&requester, &file).await,
-        Command::Import { file, delimiter } => transfer::import(&requester, &file, delimiter).await,
-        Command::Status { json } => status::main(&requester, json).await,
+    let result = match command {
         Command::Cluster(command) => match command {
             ClusterCommand::Join { server, address, instead_of } => {
                 let replaced = requester.resolve_servers(instead_of.as_slice()).await?.first().copied();
@@ -376,22 +321,83 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 cluster::transfer(&requester, to).await
             }
         },
-        Command::User(command) => users::user(&requester, command).await,
-        Command::Role(command) => users::role(&requester, command).await,
-        Command::Auth(command) => users::auth(&requester, command).await,
-        Command::Snapshot => status::snapshot(&requester).await,
-        Command::Load(load) => load::main(&requester, &load).await,
-        Command::Tls(_) | Command::Completion { .. } | Command::Man { .. } => {
-            unreachable!("offline commands were handled above")
-        }
+        command => run_store_command(&requester, command, consistency, timeout).await,
     };
-    match done {
+    match result {
         Err(Failure::Cluster(reason)) if !explains_itself => {
             // The protocol for plain writes cannot report that a login is required.
             let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, requester.check_login());
             let (login, reason) = tokio::join!(login, status::explain(&requester, reason));
             login.unwrap_or(Ok(())).and(Err(Failure::Cluster(reason)))
         }
-        done => done,
+        result => result,
+    }
+}
+
+/// Runs a command that needs a connection, and is not a subcommand of `kv cluster`.
+async fn run_store_command(
+    requester: &Requester,
+    command: Command,
+    consistency: Consistency,
+    timeout: Option<Duration>,
+) -> Result<(), Failure> {
+    let request = |name, seconds| kv_cluster::lock::LockRequest { name, seconds, timeout };
+    match command {
+        Command::Put { key, value, lease } => keys::put(requester, key, value, lease).await,
+        Command::Get { key: prefix, json, rev, prefix: true, .. } | Command::List { prefix, json, rev } => {
+            keys::list(requester, Selection { prefix: &prefix, consistency, revision: rev }, json).await
+        }
+        Command::Get { key, json, raw, rev: Some(revision), .. } => {
+            keys::get_at(requester, key, revision, keys::OutputFormat::new(json, raw)).await
+        }
+        Command::Txn { json } => store::txn(requester, json).await,
+        Command::Watch { selection, rev, json } => store::watch(requester, &selection, rev, json).await,
+        Command::Lease(LeaseCommand::Grant { seconds }) => {
+            show::print(&format!("{:x}\n", requester.grant(seconds).await?))
+        }
+        Command::Lease(LeaseCommand::Renew { lease }) => {
+            show::print(&format!("{} s\n", requester.renew(lease).await?))
+        }
+        Command::Lease(LeaseCommand::KeepAlive { lease }) => store::keep_alive(requester, lease).await,
+        Command::Lease(LeaseCommand::List { json }) => store::leases(requester, json).await,
+        Command::Lease(LeaseCommand::Revoke { lease }) => requester.revoke(lease).await,
+        Command::Lease(LeaseCommand::Show { lease }) => store::remaining(requester, lease).await,
+        Command::Lock { name, ttl, command } => {
+            match lock::lock(requester, request(&name, ttl), &command).await {
+                Ok(Some(code)) if code != 0 => std::process::exit(code),
+                result => result.map(drop),
+            }
+        }
+        Command::Service(command) => match service::main(requester, command).await {
+            Ok(Some(code)) if code != 0 => std::process::exit(code),
+            result => result.map(drop),
+        },
+        Command::Elect { name, value: Some(value), ttl } => {
+            lock::elect(requester, request(&name, ttl), &value).await
+        }
+        Command::Elect { name, value: None, .. } => lock::leader(requester, &name).await,
+        Command::Get { key, json, raw, rev: None, .. } => {
+            keys::get(requester, key, consistency, keys::OutputFormat::new(json, raw)).await
+        }
+        Command::Compact { revision } => store::compact(requester, revision).await,
+        Command::Delete { selection } if selection.prefix => store::delete_all(requester, &selection).await,
+        Command::Delete { selection } => keys::delete(requester, selection.key).await,
+        Command::Append { key, value } => keys::append(requester, key, value).await,
+        Command::Cas { key, from, to } => keys::cas(requester, key, from, to).await,
+        Command::Export { file, prefix, revision } => {
+            transfer::export(requester, file.as_deref(), Selection { prefix: &prefix, consistency, revision })
+                .await
+        }
+        Command::Backup { file } => backup::backup(requester, &file).await,
+        Command::Import { file, delimiter } => transfer::import(requester, &file, delimiter).await,
+        Command::Status { json } => status::main(requester, json).await,
+        Command::User(command) => users::user(requester, command).await,
+        Command::Role(command) => users::role(requester, command).await,
+        Command::Auth(command) => users::auth(requester, command).await,
+        Command::Snapshot => status::snapshot(requester).await,
+        Command::Load(load) => load::main(requester, &load).await,
+        Command::Cluster(_) | Command::Tls(_) | Command::Completion { .. } | Command::Man { .. } => {
+            unreachable!("`run` handles these commands")
+        }
     }
 }

@@ -158,9 +158,9 @@ pub(crate) async fn may_stop(requester: &Requester, server: Server, wait: bool) 
 pub(crate) async fn request_stop_permit(
     requester: &Requester,
     server: Server,
-    within: Duration,
+    max_wait: Duration,
 ) -> Result<Option<String>, Failure> {
-    let end = Instant::now() + within;
+    let end = Instant::now() + max_wait;
     loop {
         let result = requester.cluster.request(async |node| node.may_stop(context(), server).await).await;
         let reason = match result {
@@ -224,8 +224,8 @@ pub(crate) async fn leader_status(requester: &Requester) -> Result<NodeStatus, F
             }
             let member = status.members.into_iter().find(|member| Some(member.server) == status.leader);
             let Some(member) = member else { return Ok(Err(NodeError::NoLeader)) };
-            let single = Cluster::new(vec![member.address], requester.options.clone());
-            let (_, node) = &single.nodes()[0];
+            let connection = Cluster::new(vec![member.address], requester.options.clone());
+            let (_, node) = &connection.nodes()[0];
             match node.status(context()).await {
                 Ok(status) if status.role == Role::Leader => Ok(Ok(status)),
                 Ok(_) => Ok(Err(NodeError::NoLeader)),

@@ -58,11 +58,11 @@ enum GuardMessage {
 
 /// A running command. Dropping this terminates it and waits until all its processes have exited.
 pub(crate) struct Running {
-    orders: Option<PipeWriter>,
+    messages: Option<PipeWriter>,
     /// The thread that waits for the guard.
     waiter: Option<JoinHandle<()>>,
     /// The exit code of the command, once all its processes have exited.
-    ended: watch::Receiver<Option<i32>>,
+    exit_code: watch::Receiver<Option<i32>>,
     terminal: Option<Terminal>,
 }
 
@@ -76,14 +76,14 @@ impl Running {
         // If the guard is killed, its descendants become children of this process.
         set_child_subreaper(true)?;
         let terminal = Terminal::save();
-        let (reader, orders) = io::pipe()?;
+        let (reader, messages) = io::pipe()?;
         fcntl_setfd(&reader, FdFlags::empty())?;
         // The executable on disk may have been replaced by another version.
         let mut guard = Command::new("/proc/self/exe");
         guard.arg0(GUARD_NAME).arg(reader.as_raw_fd().to_string());
         let mut guard = guard.envs(environment.iter().map(|(name, value)| (name, value))).spawn()?;
         drop(reader);
-        let (sender, ended) = watch::channel(None);
+        let (sender, exit_code) = watch::channel(None);
         let waiter = spawn(move || {
             let status = guard.wait();
             let code = status.as_ref().ok().and_then(|status| status.code()).unwrap_or_else(|| {
@@ -94,22 +94,22 @@ impl Running {
             });
             sender.send_replace(Some(code));
         });
-        let running = Running { orders: Some(orders), waiter: Some(waiter), ended, terminal };
+        let running = Running { messages: Some(messages), waiter: Some(waiter), exit_code, terminal };
         running.send_to_guard(&GuardMessage::Run { command: command.to_vec(), grace });
         Ok(running)
     }
 
     fn send_to_guard(&self, order: &GuardMessage) {
         let line = serde_json::to_string(order).expect("guard messages are always serializable") + "\n";
-        if let Some(mut orders) = self.orders.as_ref() {
+        if let Some(mut messages) = self.messages.as_ref() {
             // The write fails if the guard has exited, which is harmless.
-            let _ = orders.write_all(line.as_bytes());
+            let _ = messages.write_all(line.as_bytes());
         }
     }
 
     /// Postpones the deadline at which the command is terminated.
-    pub(crate) fn renewed(&self, left: Duration) {
-        self.send_to_guard(&GuardMessage::Renewed(left));
+    pub(crate) fn renewed(&self, remaining: Duration) {
+        self.send_to_guard(&GuardMessage::Renewed(remaining));
     }
 
     /// Terminates the command, and kills it after a grace period.
@@ -119,21 +119,21 @@ impl Running {
 
     /// Waits until the command and all its processes have exited. Returns its exit code.
     pub(crate) async fn ended(&self) -> i32 {
-        let mut ended = self.ended.clone();
+        let mut exit_code = self.exit_code.clone();
         // This fails only if the waiting thread has panicked.
-        ended.wait_for(Option::is_some).await.ok().and_then(|code| *code).unwrap_or(1)
+        exit_code.wait_for(Option::is_some).await.ok().and_then(|code| *code).unwrap_or(1)
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        drop(self.orders.take());
+        drop(self.messages.take());
         if let Some(waiter) = self.waiter.take() {
             let _ = waiter.join();
         }
         // Restore the terminal only if the command was killed, as shells do. A command that exits normally may have
         // changed the settings on purpose.
-        let killed = self.ended.borrow().is_none_or(|code| code > SIGNAL_EXIT_CODE);
+        let killed = self.exit_code.borrow().is_none_or(|code| code > SIGNAL_EXIT_CODE);
         if let Some(terminal) = self.terminal.as_ref().filter(|_| killed) {
             terminal.restore();
         }
@@ -157,13 +157,13 @@ pub(crate) fn main() -> Option<ExitCode> {
 }
 
 /// Runs the command given in the first message. Returns its exit code.
-fn guard(orders: RawFd) -> anyhow::Result<i32> {
+fn guard(messages: RawFd) -> anyhow::Result<i32> {
     signals::survive_signals().context("cannot handle signals")?;
-    let opened = File::open(format!("/proc/self/fd/{orders}"));
-    let orders = opened.and_then(|opened| Ok(close(orders).map(|()| opened)?));
-    let orders = listen(orders.context("cannot read messages from `kv`")?);
+    let opened = File::open(format!("/proc/self/fd/{messages}"));
+    let messages = opened.and_then(|opened| Ok(close(messages).map(|()| opened)?));
+    let messages = listen(messages.context("cannot read messages from `kv`")?);
     set_child_subreaper(true).context("cannot adopt the command's processes")?;
-    let Ok(GuardMessage::Run { command, grace }) = orders.recv() else { return Ok(1) };
+    let Ok(GuardMessage::Run { command, grace }) = messages.recv() else { return Ok(1) };
     let mut launcher = Command::new("/proc/self/exe");
     let started = launcher.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(command).spawn();
     let main = started.context("cannot start a process for the command")?.id();
@@ -171,7 +171,7 @@ fn guard(orders: RawFd) -> anyhow::Result<i32> {
     // Called after the launcher has started, so that the command stays in the session of `kv`. This fails only for a
     // process group leader, which the guard never is.
     let _ = setsid();
-    supervise(&mut children, &orders, grace);
+    supervise(&mut children, &messages, grace);
     Ok(children.code.unwrap_or(1))
 }
 
@@ -191,10 +191,10 @@ fn launch(guard: Pid, mut command: impl Iterator<Item = OsString>) -> anyhow::Er
 }
 
 /// Forwards messages from `kv` to a channel, which closes when `kv` exits.
-fn listen(orders: File) -> Receiver<GuardMessage> {
+fn listen(messages: File) -> Receiver<GuardMessage> {
     let (sender, receiver) = channel();
     spawn(move || {
-        for line in BufReader::new(orders).lines().map_while(Result::ok) {
+        for line in BufReader::new(messages).lines().map_while(Result::ok) {
             let Ok(order) = serde_json::from_str(&line) else { return };
             if sender.send(order).is_err() {
                 return;
@@ -206,13 +206,13 @@ fn listen(orders: File) -> Receiver<GuardMessage> {
 
 /// Returns when all descendants have exited, either on their own or because the command has finished or the lock was
 /// lost.
-fn supervise(children: &mut Children, orders: &Receiver<GuardMessage>, grace_lost: Duration) {
+fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, grace_lost: Duration) {
     let mut lost_at = None;
     let mut kill_at = None;
     while children.reap() && kill_at.is_none_or(|at| Instant::now() < at) {
         let mut grace = children.code.map(|_| SHUTDOWN_GRACE_PERIOD);
-        match orders.recv_timeout(POLL_INTERVAL) {
-            Ok(GuardMessage::Renewed(left)) => lost_at = Some(Instant::now() + left),
+        match messages.recv_timeout(POLL_INTERVAL) {
+            Ok(GuardMessage::Renewed(remaining)) => lost_at = Some(Instant::now() + remaining),
             Ok(GuardMessage::End) => grace = Some(SHUTDOWN_GRACE_PERIOD),
             Err(RecvTimeoutError::Disconnected) => {
                 lost_at = Some(Instant::now());
@@ -272,8 +272,8 @@ impl Children {
 
     fn kill(&mut self) {
         while self.reap() {
-            let (reached, refused) = signal_all(Signal::SIGKILL);
-            if reached == 0 && !refused.is_empty() {
+            let (signaled, refused) = signal_all(Signal::SIGKILL);
+            if signaled == 0 && !refused.is_empty() {
                 let pids: Vec<String> = refused.iter().map(ToString::to_string).collect();
                 eprintln!(
                     "cannot terminate processes owned by another user; they are still running: {}",
@@ -295,17 +295,17 @@ fn terminate_all() {
 
 /// Sends a signal to every descendant. Returns how many received it, and the PIDs for which permission was denied.
 fn signal_all(signal: Signal) -> (usize, Vec<Pid>) {
-    let mut reached = 0;
+    let mut signaled = 0;
     let mut refused = Vec::new();
     for pid in descendants(Pid::this()) {
         match kill(pid, signal) {
-            Ok(()) => reached += 1,
+            Ok(()) => signaled += 1,
             Err(Errno::EPERM) => refused.push(pid),
             // The process has just exited.
             Err(_) => {}
         }
     }
-    (reached, refused)
+    (signaled, refused)
 }
 
 /// Returns all descendants of a process.

@@ -190,8 +190,8 @@ pub(crate) async fn cas(requester: &Requester, key: Bytes, from: Bytes, to: Byte
         }
         _ => {
             let swap = |value: Option<&Bytes>| {
-                let holds = if from.is_empty() { value.is_none() } else { value == Some(&from) };
-                holds.then(|| to.clone())
+                let is_met = if from.is_empty() { value.is_none() } else { value == Some(&from) };
+                is_met.then(|| to.clone())
             };
             requester.update(&key, swap).await?
         }

@@ -66,8 +66,12 @@ pub(crate) struct Load {
 impl Load {
     fn plan(&self) -> Plan {
         let new = || {
-            let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            if self.history.is_some() { format!("load/{}/", since.as_millis()) } else { "load/".to_owned() }
+            let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            if self.history.is_some() {
+                format!("load/{}/", unix_time.as_millis())
+            } else {
+                "load/".to_owned()
+            }
         };
         Plan {
             clients: self.clients,
@@ -129,7 +133,7 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
         write(path, &(json + "\n"))?;
     }
     if let Some(path) = &load.svg {
-        write(path, &kv_load::draw(&report).map_err(Failure::Cluster)?)?;
+        write(path, &kv_load::draw(&report).map_err(|error| Failure::Cluster(format!("{error:#}")))?)?;
     }
     if report.operations == 0 { Err(Failure::Cluster("no operation succeeded".to_owned())) } else { Ok(()) }
 }

@@ -47,11 +47,11 @@ fn main() -> ExitCode {
     }
     let arguments = cli::Arguments::parse();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let done = match runtime {
+    let result = match runtime {
         Ok(runtime) => LocalSet::new().block_on(&runtime, cli::run(arguments)),
         Err(error) => Err(Failure::Cluster(format!("cannot start the runtime: {error}"))),
     };
-    let (code, message) = match done {
+    let (code, message) = match result {
         Ok(()) => return ExitCode::SUCCESS,
         Err(Failure::No(message)) => (1, message),
         Err(Failure::Usage(message)) => (2, format!("error: {message}")),

@@ -50,7 +50,7 @@ impl Output {
 
     /// Completes the output. An existing file is not replaced until this is called.
     pub(crate) fn finish(mut self) -> Result<(), Failure> {
-        let written = (|| {
+        let result = (|| {
             self.out.take().map_or(Ok(()), |mut out| out.flush())?;
             if let Some((file, part, path)) = &self.new {
                 file.sync_all()?;
@@ -58,7 +58,7 @@ impl Output {
             }
             Ok(())
         })();
-        written.map_err(|error| self.write_error(&error))?;
+        result.map_err(|error| self.write_error(&error))?;
         self.new = None;
         Ok(())
     }

@@ -105,8 +105,8 @@ impl Restart<'_> {
 
     async fn status(&self) -> anyhow::Result<NodeStatus> {
         let address = &self.member.address;
-        let single = Cluster::new(vec![address.clone()], self.requester.options.clone());
-        let status = single.nodes()[0].1.status(context()).await;
+        let connection = Cluster::new(vec![address.clone()], self.requester.options.clone());
+        let status = connection.nodes()[0].1.status(context()).await;
         status.map_err(|error| {
             anyhow!("it is not responding at {} ({})", escape_line(address), describe_rpc_error(&error))
         })
@@ -131,9 +131,9 @@ impl Restart<'_> {
 
 async fn execute(command: Vec<String>) -> anyhow::Result<()> {
     let command_line = command.join(" ");
-    let ended =
+    let result =
         tokio::task::spawn_blocking(move || Command::new(&command[0]).args(&command[1..]).status()).await;
-    match ended.map_err(std::io::Error::other).and_then(|status| status) {
+    match result.map_err(std::io::Error::other).and_then(|status| status) {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => bail!("`{command_line}` failed ({status})"),
         Err(error) => bail!("`{command_line}` did not start: {error}"),

@@ -19,7 +19,7 @@ async fn send(requester: &Requester, request: RotationRequest) -> Result<Rotatio
     status.ok_or_else(|| Failure::Cluster(too_old.to_owned()))
 }
 
-fn list<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
+fn join_names<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
     servers.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -42,28 +42,29 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
         (RotationRequest::Start, Step::TrustsBoth)
     };
     let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
-    let (status, behind) = loop {
+    let (status, lagging) = loop {
         let status = send(requester, request).await?;
-        let behind = status.steps.iter().filter(|(_, step)| **step < target).map(|(server, _)| *server);
-        let behind: Vec<Server> = behind.collect();
-        if behind.iter().all(|server| status.down.contains(server)) && 2 * behind.len() < status.steps.len() {
-            break (status, behind);
+        let lagging = status.steps.iter().filter(|(_, step)| **step < target).map(|(server, _)| *server);
+        let lagging: Vec<Server> = lagging.collect();
+        if lagging.iter().all(|server| status.down.contains(server)) && 2 * lagging.len() < status.steps.len()
+        {
+            break (status, lagging);
         }
         if Instant::now() >= deadline {
             return Err(Failure::Cluster(format!(
                 "the CA has not been replaced in time: waiting for {}. Check their logs, then run the command again",
-                list(&behind)
+                join_names(&lagging)
             )));
         }
         sleep(POLL_INTERVAL).await;
     };
-    let done = list(status.steps.keys().filter(|server| !behind.contains(server)));
+    let finished = join_names(status.steps.keys().filter(|server| !lagging.contains(server)));
     print(&format!(
-        "{} on {done}\n",
+        "{} on {finished}\n",
         if finish { "only the new CA is trusted" } else { "both CAs are trusted" }
     ))?;
-    if !behind.is_empty() {
-        print(&format!("not responding: {}. A server catches up when it starts\n", list(&behind)))?;
+    if !lagging.is_empty() {
+        print(&format!("not responding: {}. A server catches up when it starts\n", join_names(&lagging)))?;
     }
     if !finish {
         eprintln!(

@@ -190,7 +190,7 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
                     address,
                     votes: true,
                     status: None,
-                    error: Some(error),
+                    error: Some(error.to_string()),
                     checks: Vec::new(),
                 },
             }
@@ -215,14 +215,15 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
                 .then(|| format!("{} is not accepting entries because its disk is full", report.server));
             // If a server does not belong to a cluster yet, its own health checks best explain what it is waiting for.
             let connection_error = report.error.take();
-            let same = cluster.starts_with(&status.cluster);
+            let is_same_cluster = cluster.starts_with(&status.cluster);
             if status.server != report.server {
                 // The status and the checks describe another server.
                 (report.status, report.checks, report.error) = (None, Vec::new(), connection_error);
                 continue;
             }
             report.error =
-                if same { severe.or(connection_error) } else { connection_error.or(severe) }.or(full);
+                if is_same_cluster { severe.or(connection_error) } else { connection_error.or(severe) }
+                    .or(full);
         }
     }
     Ok((reports, leader.map(|leader| leader.server)))
@@ -251,8 +252,8 @@ fn unavailable_reason(
         ));
     }
     let leader = leader?;
-    let seen = leader.members.iter().find(|member| member.server == *server);
-    if seen.is_none() {
+    let member = leader.members.iter().find(|member| member.server == *server);
+    if member.is_none() {
         return Some(if status.removed {
             format!(
                 "{server} was removed from the cluster. Stop it and delete its data, or add it again with \
@@ -262,7 +263,7 @@ fn unavailable_reason(
             format!("{server} is not a member of the cluster yet")
         });
     }
-    match seen.and_then(|member| member.refused.as_ref()) {
+    match member.and_then(|member| member.refused.as_ref()) {
         Some(reason) => {
             Some(format!("{server} is responding, but it and {} reject each other: {reason}", leader.server))
         }

@@ -45,7 +45,7 @@ pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failu
     } else {
         text
     };
-    let txn = json::parse_transaction(&text).map_err(Failure::Usage)?;
+    let txn = json::parse_transaction(&text).map_err(|error| Failure::Usage(error.to_string()))?;
     let answer = requester.execute(&Command::Do(Operation::Txn(txn))).await?;
     print_json(&json::answer(&answer))?;
     match answer.done {
@@ -140,7 +140,7 @@ pub(crate) async fn leases(requester: &Requester, as_json: bool) -> Result<(), F
 }
 
 pub(crate) async fn remaining(requester: &Requester, lease: LeaseId) -> Result<(), Failure> {
-    let left = requester.ask(async |node| node.remaining(context(), lease).await).await?;
-    let (left, granted) = left.ok_or(Refusal::NoLease)?;
-    print(&format!("{left} s remaining of {granted} s\n"))
+    let remaining = requester.ask(async |node| node.remaining(context(), lease).await).await?;
+    let (remaining, granted) = remaining.ok_or(Refusal::NoLease)?;
+    print(&format!("{remaining} s remaining of {granted} s\n"))
 }

@@ -59,12 +59,12 @@ fn as_text(pair: &Pair) -> Option<(&str, &str)> {
     pair.text().filter(|(_, value)| !value.is_empty())
 }
 
-/// Writes all pages. If any pairs are not text, makes a second pass over `again` to append them. Returns the number of
+/// Writes all pages. If any pairs are not text, reads the pages of `second_pass` to append them. Returns the number of
 /// keys.
 async fn write(
     first: Option<Pairs>,
     mut pages: Pages<'_>,
-    mut again: Pages<'_>,
+    mut second_pass: Pages<'_>,
     out: &mut Output,
 ) -> Result<u64, Failure> {
     let mut json = Vec::new();
@@ -81,7 +81,7 @@ async fn write(
         json.clear();
         next = pages.next().await?;
     }
-    while others && let Some(Pairs { pairs, .. }) = again.next().await? {
+    while others && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
         // A pair that became text after the export started may have been missed in the first pass.
         for pair in pairs
             .iter()
@@ -175,9 +175,9 @@ impl Import<'_> {
             self.skip_unsupported(&mut others)?;
         }
         let count = (texts.len() + others.len()) as u64;
-        let share = texts.len().div_ceil(self.clients.len()).max(1);
-        let writes = self.clients.iter_mut().zip(texts.chunks(share)).map(async |(client, share)| {
-            for (key, value) in share {
+        let chunk = texts.len().div_ceil(self.clients.len()).max(1);
+        let writes = self.clients.iter_mut().zip(texts.chunks(chunk)).map(async |(client, chunk)| {
+            for (key, value) in chunk {
                 client.put(key, value).await?;
             }
             Ok::<_, KvError>(())

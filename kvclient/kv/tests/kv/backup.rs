@@ -9,17 +9,18 @@ use std::fs::{self, File};
 #[cfg(unix)]
 pub(crate) fn only_their_owner_can_read_files_with_values(cluster: &mut Cluster) {
     use std::os::unix::fs::PermissionsExt;
-    let below = cluster.folder().join("below");
+    let subfolder = cluster.folder().join("below");
     for (name, mode) in [("old.json", 0o644), ("shared.json", 0o640)] {
-        fs::write(below.join(name), "").expect("the directory is writable");
-        fs::set_permissions(below.join(name), fs::Permissions::from_mode(mode)).expect("the file exists");
+        fs::write(subfolder.join(name), "").expect("the directory is writable");
+        fs::set_permissions(subfolder.join(name), fs::Permissions::from_mode(mode)).expect("the file exists");
     }
     for line in
         ["put a 1", "snapshot", "backup backup", "export new.csv", "export old.json", "export shared.json"]
     {
         cluster.ok(&line.split(' ').collect::<Vec<_>>());
     }
-    let files = [below, cluster.data(1)].into_iter().flat_map(|folder| folder.read_dir().expect("it exists"));
+    let files =
+        [subfolder, cluster.data(1)].into_iter().flat_map(|folder| folder.read_dir().expect("it exists"));
     for path in files.map(|file| file.expect("it is readable").path()).chain([cluster.data(1)]) {
         // The lock is empty, and a temporary file may be gone by now.
         let Some(metadata) = path.metadata().ok().filter(|metadata| metadata.len() > 0) else { continue };

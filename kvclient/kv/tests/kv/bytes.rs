@@ -76,8 +76,8 @@ pub(crate) fn large_values_are_listed_watched_exported_and_imported(cluster: &mu
     assert_eq!(cluster.ok(&["get", "--raw", "k00"]), large + "y");
 
     let mut watcher = cluster.start_kv(&["watch", "", "--prefix", "--rev", &first.to_string()]);
-    let mut seen = vec![0; 20_000_000];
-    watcher.stdout.take().expect("the stream is piped").read_exact(&mut seen).expect("all events arrive");
+    let mut received = vec![0; 20_000_000];
+    watcher.stdout.take().expect("the stream is piped").read_exact(&mut received).expect("all events arrive");
     watcher.kill().and_then(|()| watcher.wait()).expect("kv is running");
 }
 

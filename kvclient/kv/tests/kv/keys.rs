@@ -60,9 +60,9 @@ pub(crate) fn a_transaction_checks_its_conditions_first(cluster: &mut Cluster) {
     cluster.ok(&["put", "b/1", "x"]);
     assert_eq!(cluster.ok(&["delete", "b/", "--prefix"]), "1 deleted\n");
     assert_eq!(cluster.kv(&["txn", "{}x"], "").0, 2);
-    for (relation, holds) in [("greater", false), ("less", true), ("notEqual", true), ("equal", false)] {
+    for (relation, expected) in [("greater", false), ("less", true), ("notEqual", true), ("equal", false)] {
         let txn = format!(r#"{{"if":[{{"key":"a","value":"3","is":"{relation}"}}]}}"#);
-        assert_eq!(cluster.kv(&["txn", &txn], "").0 == 0, holds, "2 {relation} 3");
+        assert_eq!(cluster.kv(&["txn", &txn], "").0 == 0, expected, "2 {relation} 3");
     }
 }
 

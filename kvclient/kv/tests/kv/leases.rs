@@ -21,7 +21,8 @@ pub(crate) fn keys_are_deleted_when_their_lease_expires(cluster: &mut Cluster) {
 
 pub(crate) fn a_lease_is_kept_alive_until_it_is_revoked(cluster: &mut Cluster) {
     let grant = |seconds| cluster.ok(&["lease", "grant", seconds]).trim().to_owned();
-    let (long_lease, short) = (grant("60"), grant("3"));
+    let long_lease = grant("60");
+    let short = grant("3");
     std::thread::scope(|scope| {
         let keep_alive = scope.spawn(|| cluster.kv(&["lease", "keep-alive", &short], ""));
         assert_eq!(cluster.ok(&["lease", "list"]).lines().count(), 2);
@@ -33,8 +34,8 @@ pub(crate) fn a_lease_is_kept_alive_until_it_is_revoked(cluster: &mut Cluster) {
         let (code, stdout, _) = keep_alive.join().expect("the process exits");
         assert!(code == 1 && stdout.starts_with("3 s\n3 s\n"), "{stdout}");
     });
-    let left = format!("{{\"lease\":\"{long_lease}\",\"seconds\":60}}\n");
-    assert_eq!(cluster.ok(&["lease", "list", "--json"]), left);
+    let expected = format!("{{\"lease\":\"{long_lease}\",\"seconds\":60}}\n");
+    assert_eq!(cluster.ok(&["lease", "list", "--json"]), expected);
 }
 
 pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cluster) {

@@ -16,8 +16,8 @@ fn delete_lock_keys(cluster: &Cluster, name: &str) {
 }
 
 fn signal(process: &Child, name: &str) {
-    let sent = Command::new("kill").args(["-s", name, &process.id().to_string()]).status();
-    assert!(sent.expect("`kill` is available").success());
+    let status = Command::new("kill").args(["-s", name, &process.id().to_string()]).status();
+    assert!(status.expect("`kill` is available").success());
 }
 
 /// Returns whether a process is still writing to this file.
@@ -99,8 +99,8 @@ pub(crate) fn nothing_outlives_a_killed_process_group(cluster: &mut Cluster) {
     let mut command = cluster.kv_command(&["lock", "group", "--", "setsid", "sh", "-c", &daemon]);
     let mut kv = command.process_group(0).spawn().expect("kv starts");
     wait_until("the command is running", || file.exists());
-    let sent = Command::new("kill").args(["-s", "KILL", "--", &format!("-{}", kv.id())]).status();
-    assert!(sent.expect("`kill` is available").success());
+    let status = Command::new("kill").args(["-s", "KILL", "--", &format!("-{}", kv.id())]).status();
+    assert!(status.expect("`kill` is available").success());
     wait_until("the command has exited", || !is_growing(&file));
     kv.wait().expect("the process exits");
 }
@@ -156,10 +156,10 @@ pub(crate) fn losing_a_lock_or_leadership_ends_the_command(cluster: &mut Cluster
         });
         let start = Instant::now();
         delete_lock_keys(cluster, "boss");
-        let ended = kv.wait_with_output().expect("the process exits");
-        let stderr = String::from_utf8_lossy(&ended.stderr);
+        let output = kv.wait_with_output().expect("the process exits");
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            ended.status.code() == Some(1) && stderr.contains("\"boss\" was lost"),
+            output.status.code() == Some(1) && stderr.contains("\"boss\" was lost"),
             "{arguments:?}: {stderr}"
         );
         assert!(start.elapsed() < Duration::from_secs(20), "the command was not terminated");

@@ -38,8 +38,10 @@ fn share(mut cluster: Cluster, checks: &[fn(&mut Cluster)]) {
             cluster.kv(&["lease", "revoke", lease], "");
         }
         cluster.ok(&["delete", "", "--prefix"]);
-        let below = cluster.folder().join("below");
-        fs::remove_dir_all(&below).and_then(|()| fs::create_dir(&below)).expect("the directory is writable");
+        let subfolder = cluster.folder().join("below");
+        fs::remove_dir_all(&subfolder)
+            .and_then(|()| fs::create_dir(&subfolder))
+            .expect("the directory is writable");
         check(&mut cluster);
     }
 }

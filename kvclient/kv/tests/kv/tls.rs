@@ -25,9 +25,9 @@ fn certificates_are_created_and_renewed() {
 
 #[test]
 fn missing_certificates_are_reported_clearly() {
-    let mut single = Cluster::start(1);
-    let folder = single.folder().to_owned();
-    let address = single.address(1).to_string();
+    let mut cluster = Cluster::start(1);
+    let folder = cluster.folder().to_owned();
+    let address = cluster.address(1).to_string();
     let get = |options: &[&str]| run(&folder, &[&["get", "k", "--servers", &address], options].concat(), "");
     let assert_refused = |options: &[&str], expected_error: &str| {
         let (code, _, error) = get(&[options, &["--timeout", "2s"]].concat());
@@ -41,8 +41,8 @@ fn missing_certificates_are_reported_clearly() {
 
     let file = |name: &str| folder.join("c").join(name);
     let files = Files { authority: file("ca.pem"), certificate: file("s1.pem"), key: file("s1-key.pem") };
-    single.stop(1);
-    single.start_node_with(1, |settings| settings.tls = Some(files));
+    cluster.stop(1);
+    cluster.start_node_with(1, |settings| settings.tls = Some(files));
     assert_eq!(get(&["--tls", "c"]), negative_result("key not found: \"k\""));
     assert_refused(&[], "the server requires TLS, but no certificate is configured");
     // Use another cluster's files: first all of them, then its certificate with this cluster's CA.
