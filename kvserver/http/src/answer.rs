@@ -23,8 +23,8 @@ const CONSISTENCY: HeaderName = HeaderName::from_static("x-kv-consistency");
 const AGE: HeaderName = HeaderName::from_static("x-kv-max-age-ms");
 
 /// Returns a JSON response.
-pub(crate) fn json(status: StatusCode, what: &impl Serialize) -> Response {
-    let mut body = serde_json::to_vec(what).expect("responses are always serializable");
+pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
+    let mut body = serde_json::to_vec(value).expect("responses are always serializable");
     body.push(b'\n');
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = status;
@@ -41,11 +41,11 @@ pub(crate) fn set_content_headers(response: &mut Response, content_type: &'stati
 }
 
 /// Adds headers that describe how the data was read.
-pub(crate) fn add_read_headers(response: &mut Response, how: &ReadInfo) {
+pub(crate) fn add_read_headers(response: &mut Response, read_info: &ReadInfo) {
     let headers = response.headers_mut();
-    headers.insert(INDEX, how.index.into());
-    headers.insert(CONSISTENCY, HeaderValue::from_static(consistency_name(how.consistency)));
-    if let Some(age) = how.age_ms {
+    headers.insert(INDEX, read_info.index.into());
+    headers.insert(CONSISTENCY, HeaderValue::from_static(consistency_name(read_info.consistency)));
+    if let Some(age) = read_info.age_ms {
         headers.insert(AGE, age.into());
     }
 }
@@ -74,11 +74,11 @@ pub(crate) struct ReadFields {
 }
 
 impl From<&ReadInfo> for ReadFields {
-    fn from(how: &ReadInfo) -> ReadFields {
+    fn from(read_info: &ReadInfo) -> ReadFields {
         ReadFields {
-            index: how.index,
-            consistency: consistency_name(how.consistency),
-            max_age_ms: how.age_ms,
+            index: read_info.index,
+            consistency: consistency_name(read_info.consistency),
+            max_age_ms: read_info.age_ms,
         }
     }
 }
@@ -87,23 +87,28 @@ impl From<&ReadInfo> for ReadFields {
 #[derive(Debug)]
 pub(crate) struct ApiError {
     status: StatusCode,
-    sentence: String,
+    message: String,
     /// The number of keys that an import had written before the error.
     imported: Option<u64>,
 }
 
 impl ApiError {
-    pub(crate) fn new(status: StatusCode, sentence: impl Into<String>) -> ApiError {
-        ApiError { status, sentence: sentence.into(), imported: None }
+    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> ApiError {
+        ApiError { status, message: message.into(), imported: None }
     }
 
-    pub(crate) fn bad_request(sentence: impl Into<String>) -> ApiError {
-        ApiError::new(StatusCode::BAD_REQUEST, sentence)
+    pub(crate) fn bad_request(message: impl Into<String>) -> ApiError {
+        ApiError::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    /// Reports why the client's input cannot be parsed.
+    pub(crate) fn invalid(error: impl std::error::Error) -> ApiError {
+        ApiError::bad_request(error.to_string())
     }
 
     /// Appends text to the message.
-    pub(crate) fn with_suffix(self, more: &str) -> ApiError {
-        ApiError { sentence: self.sentence + more, ..self }
+    pub(crate) fn with_suffix(self, suffix: &str) -> ApiError {
+        ApiError { message: self.message + suffix, ..self }
     }
 
     /// Adds the number of keys that were written before the error.
@@ -121,7 +126,7 @@ impl IntoResponse for ApiError {
             #[serde(skip_serializing_if = "Option::is_none")]
             imported: Option<u64>,
         }
-        let error = Error { success: false, error: &self.sentence, imported: self.imported };
+        let error = Error { success: false, error: &self.message, imported: self.imported };
         let mut response = json(self.status, &error);
         if self.status == StatusCode::SERVICE_UNAVAILABLE {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
@@ -135,8 +140,8 @@ impl IntoResponse for ApiError {
 }
 
 impl From<NodeError> for ApiError {
-    fn from(why: NodeError) -> ApiError {
-        let status = match &why {
+    fn from(error: NodeError) -> ApiError {
+        let status = match &error {
             NodeError::NoLeader
             | NodeError::Busy
             | NodeError::UnderWay
@@ -147,13 +152,13 @@ impl From<NodeError> for ApiError {
             NodeError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
             NodeError::NoSpace => StatusCode::INSUFFICIENT_STORAGE,
             NodeError::Auth(AuthError::TooManyAttempts) => StatusCode::TOO_MANY_REQUESTS,
-            NodeError::Auth(why) if why.needs_login() => StatusCode::UNAUTHORIZED,
-            NodeError::Auth(why) if why.is_denial() => StatusCode::FORBIDDEN,
+            NodeError::Auth(error) if error.needs_login() => StatusCode::UNAUTHORIZED,
+            NodeError::Auth(error) if error.is_denial() => StatusCode::FORBIDDEN,
             NodeError::Auth(AuthError::UserExists | AuthError::RoleExists) => StatusCode::CONFLICT,
             NodeError::Auth(AuthError::UserNotFound | AuthError::RoleNotFound) => StatusCode::NOT_FOUND,
             NodeError::Auth(_) => StatusCode::BAD_REQUEST,
         };
-        ApiError::new(status, why.to_string())
+        ApiError::new(status, error.to_string())
     }
 }
 
@@ -161,10 +166,10 @@ impl App {
     /// Waits for the server's response until the timeout expires.
     pub(crate) async fn await_response<T>(
         &self,
-        asked: impl Future<Output = Result<T, RpcError>>,
+        call: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<T, ApiError> {
-        match tokio::time::timeout(self.limits.answer, asked).await {
-            Ok(Ok(answer)) => Ok(answer),
+        match tokio::time::timeout(self.limits.answer, call).await {
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(RpcError::Shutdown | RpcError::Send(_))) => Err(NodeError::Stopping.into()),
             Ok(Err(_)) | Err(_) => Err(ApiError::new(
                 StatusCode::GATEWAY_TIMEOUT,

@@ -126,7 +126,7 @@ pub(crate) async fn delete_role(app: App, Path(role): Path<String>) -> Result<Re
 
 async fn permission(app: &App, request: Request) -> Result<(Option<Access>, Keys), ApiError> {
     let (parts, body) = request.into_parts();
-    parse_permission(&collect(app, &parts.headers, body).await?).map_err(ApiError::bad_request)
+    parse_permission(&collect(app, &parts.headers, body).await?).map_err(ApiError::invalid)
 }
 
 pub(crate) async fn grant(

@@ -23,9 +23,10 @@ pub(crate) async fn status(app: App, uri: Uri) -> Result<Response, ApiError> {
     }
     Query::parse(&uri, &[])?;
     let status = app.status().await?;
-    Ok(with_index(
+    Ok(json_with_index(
+        StatusCode::OK,
         status.applied_index,
-        json(StatusCode::OK, &Status { index: status.applied_index, status: &status }),
+        &Status { index: status.applied_index, status: &status },
     ))
 }
 
@@ -45,7 +46,7 @@ pub(crate) async fn leader(app: App, uri: Uri) -> Result<Response, ApiError> {
     let member = status.members.into_iter().find(|member| member.server == leader);
     let (address, http) = member.map_or((None, None), |member| (Some(member.address), member.http));
     let index = status.applied_index;
-    Ok(with_index(index, json(StatusCode::OK, &Leader { leader, term: status.term, address, http, index })))
+    Ok(json_with_index(StatusCode::OK, index, &Leader { leader, term: status.term, address, http, index }))
 }
 
 /// Returns the members of the cluster with their roles and lag.
@@ -66,18 +67,20 @@ pub(crate) async fn peers(app: App, uri: Uri) -> Result<Response, ApiError> {
     }
     Query::parse(&uri, &[])?;
     let status = app.status().await?;
-    let (leader, last, index) = (status.leader, status.last_index, status.applied_index);
+    let leader = status.leader;
+    let last_index = status.last_index;
+    let index = status.applied_index;
     let peer = |member: Member| Peer {
         role: match member.server {
             server if server == status.server => status.role,
             server if Some(server) == leader => Role::Leader,
             _ => Role::Follower,
         },
-        lag: member.matched.map(|matched| last.saturating_sub(matched)),
+        lag: member.matched.map(|matched| last_index.saturating_sub(matched)),
         member,
     };
     let peers = status.members.into_iter().map(peer).collect();
-    Ok(with_index(index, json(StatusCode::OK, &Peers { peers, index })))
+    Ok(json_with_index(StatusCode::OK, index, &Peers { peers, index }))
 }
 
 /// Adds a server.
@@ -91,18 +94,18 @@ pub(crate) async fn join(app: App, uri: Uri, body: Bytes) -> Result<Response, Ap
         instead_of: Option<String>,
     }
     Query::parse(&uri, &[])?;
-    let JoinRequest { node_id, address, instead_of } = serde_json::from_slice(&body).map_err(|why| {
+    let JoinRequest { node_id, address, instead_of } = serde_json::from_slice(&body).map_err(|error| {
         ApiError::bad_request(format!(
-            r#"expected {{"node_id":"s4","address":"10.0.0.4:7001"}}, with "instead_of":"s3" to replace a server: {why}"#
+            r#"expected {{"node_id":"s4","address":"10.0.0.4:7001"}}, with "instead_of":"s3" to replace a server: {error}"#
         ))
     })?;
     let newcomer = resolve_server(&app, &node_id).await?;
-    let gone = match &instead_of {
-        Some(gone) => Some(resolve_server(&app, gone).await?),
+    let replaced = match &instead_of {
+        Some(replaced) => Some(resolve_server(&app, replaced).await?),
         None => None,
     };
-    let asked = app.node.join(context(), newcomer, address, gone);
-    change_response(&app, app.await_response(asked).await?).await
+    let call = app.node.join(context(), newcomer, address, replaced);
+    change_response(&app, app.await_response(call).await?).await
 }
 
 /// Transfers leadership.
@@ -119,17 +122,18 @@ pub(crate) async fn transfer(app: App, uri: Uri, body: Bytes) -> Result<Response
         index: Index,
     }
     Query::parse(&uri, &[])?;
-    let successor =
+    let request =
         if body.is_empty() { Ok(TransferRequest::default()) } else { serde_json::from_slice(&body) };
-    let TransferRequest { to } = successor
-        .map_err(|why| ApiError::bad_request(format!(r#"expected {{"to":"s2"}} or an empty body: {why}"#)))?;
+    let TransferRequest { to } = request.map_err(|error| {
+        ApiError::bad_request(format!(r#"expected {{"to":"s2"}} or an empty body: {error}"#))
+    })?;
     let to = match &to {
         Some(to) => Some(resolve_server(&app, to).await?),
         None => None,
     };
     let leader = app.await_response(app.node.transfer(context(), to)).await??;
     let index = app.status().await?.applied_index;
-    Ok(with_index(index, json(StatusCode::OK, &TransferResponse { success: true, leader, index })))
+    Ok(json_with_index(StatusCode::OK, index, &TransferResponse { success: true, leader, index }))
 }
 
 /// Removes a server.
@@ -141,8 +145,8 @@ pub(crate) async fn leave(
 ) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     require_empty_body(&app, body).await?;
-    let asked = app.node.leave(context(), resolve_server(&app, &name).await?);
-    change_response(&app, app.await_response(asked).await?).await
+    let call = app.node.leave(context(), resolve_server(&app, &name).await?);
+    change_response(&app, app.await_response(call).await?).await
 }
 
 /// Resolves a server name.
@@ -168,7 +172,7 @@ async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Re
     };
     let index = app.status().await?.applied_index;
     let status = if done { StatusCode::OK } else { StatusCode::ACCEPTED };
-    Ok(with_index(index, json(status, &ChangeResponse { success: true, done, index })))
+    Ok(json_with_index(status, index, &ChangeResponse { success: true, done, index }))
 }
 
 /// Takes a snapshot now.
@@ -181,10 +185,12 @@ pub(crate) async fn snapshot(app: App, uri: Uri, body: Body) -> Result<Response,
     Query::parse(&uri, &[])?;
     require_empty_body(&app, body).await?;
     let index = app.await_response(app.node.snapshot(context())).await??;
-    Ok(with_index(index, json(StatusCode::OK, &SnapshotResponse { success: true, index })))
+    Ok(json_with_index(StatusCode::OK, index, &SnapshotResponse { success: true, index }))
 }
 
-fn with_index(index: Index, mut response: Response) -> Response {
+/// Returns a JSON response with the applied index in a header.
+fn json_with_index(status: StatusCode, index: Index, body: &impl Serialize) -> Response {
+    let mut response = json(status, body);
     add_index_header(&mut response, index);
     response
 }
@@ -195,7 +201,7 @@ impl App {
     pub(crate) async fn status(&self) -> Result<NodeStatus, ApiError> {
         let mut status = self.await_response(self.node.status(context())).await?;
         for member in status.members.iter_mut().filter(|member| member.http.is_none()) {
-            member.http = self.backend.places.get(&member.server).cloned();
+            member.http = self.backend.http_addresses.get(&member.server).cloned();
         }
         Ok(status)
     }

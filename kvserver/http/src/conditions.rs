@@ -25,10 +25,11 @@ fn reads_with_body(request: &Request) -> bool {
 
 /// Rejects requests with unsupported conditions, and passes on the rest.
 pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Response, ApiError> {
-    let (method, headers) = (request.method(), request.headers());
-    let writes =
+    let method = request.method();
+    let headers = request.headers();
+    let is_write =
         (method == Method::PUT || method == Method::POST) && request.uri().path().starts_with("/kv/");
-    let is_met = |name: &HeaderName| name == IF_NONE_MATCH && writes && only_if_absent(headers);
+    let is_met = |name: &HeaderName| name == IF_NONE_MATCH && is_write && only_if_absent(headers);
     if let Some(name) = CONDITIONS.iter().find(|name| headers.contains_key(*name) && !is_met(name)) {
         return Err(ApiError::bad_request(format!(
             "`{name}` is not supported, because keys have no ETags or dates. To write or delete a key only \
@@ -46,7 +47,7 @@ pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Resp
 
 /// Returns whether a write requires the key to be absent.
 pub(crate) fn only_if_absent(headers: &HeaderMap) -> bool {
-    headers.get(IF_NONE_MATCH).is_some_and(|what| what.as_bytes() == b"*")
+    headers.get(IF_NONE_MATCH).is_some_and(|value| value.as_bytes() == b"*")
 }
 
 /// Rejects a body that would otherwise be ignored. Some clients declare a body but send an empty one.

@@ -99,7 +99,7 @@ pub(crate) struct Connections {
     limit: usize,
     /// One permit per concurrent request.
     permits: Arc<Semaphore>,
-    all: Mutex<ConnectionTable>,
+    table: Mutex<ConnectionTable>,
     /// Notified when a connection closes.
     closed: Notify,
 }
@@ -113,73 +113,76 @@ struct ConnectionTable {
 }
 
 impl Connections {
-    pub(crate) fn new(most: usize) -> Arc<Connections> {
-        let permits = Arc::new(Semaphore::new(most));
-        Arc::new(Connections { limit: most, permits, all: Mutex::default(), closed: Notify::new() })
+    pub(crate) fn new(limit: usize) -> Arc<Connections> {
+        let permits = Arc::new(Semaphore::new(limit));
+        Arc::new(Connections { limit, permits, table: Mutex::default(), closed: Notify::new() })
     }
 
     /// Returns a slot for a new connection, closing another one if necessary.
     pub(crate) async fn admit(self: &Arc<Self>) -> Slot {
         loop {
             // Register for notifications first, so that a connection that closes in the meantime is not missed.
-            let gone = self.closed.notified();
+            let closed = self.closed.notified();
             if let Some(slot) = self.try_admit() {
                 return slot;
             }
-            gone.await;
+            closed.await;
         }
     }
 
     fn try_admit(self: &Arc<Self>) -> Option<Slot> {
-        let mut all = lock(&self.all);
-        let count = all.open.len();
+        let mut table = lock(&self.table);
+        let count = table.open.len();
         if count >= self.limit {
-            if !std::mem::replace(&mut all.warned, true) {
+            if !std::mem::replace(&mut table.warned, true) {
                 tracing::warn!(
                     "reached the limit of {count} HTTP connections (api.max-connections); each new one \
                      replaces an idle one"
                 );
             }
-            let idle = |(activity, since): (Activity, Instant)| match activity {
+            let is_idle = |(activity, since): (Activity, Instant)| match activity {
                 Activity::Idle => true,
                 Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
                 _ => since.elapsed() > STALL_TIMEOUT,
             };
-            let room = all.close_idle(idle)
+            let has_capacity = table.close_idle(is_idle)
                 || count < self.limit + RESERVED_CONNECTIONS
-                || all.close_idle(|(activity, _)| activity <= Activity::Queued);
-            if !room {
+                || table.close_idle(|(activity, _)| activity <= Activity::Queued);
+            if !has_capacity {
                 return None;
             }
         } else if count < self.limit / 2 {
-            all.warned = false;
+            table.warned = false;
         }
         let state = Mutex::new(State { activity: Activity::Accepted, since: Instant::now(), permit: None });
         let connection = Connection { state, close: Notify::new(), refused: Notify::new() };
-        let (id, connection) = (all.next, Arc::new(connection));
-        all.next += 1;
-        all.open.insert(id, connection.clone());
+        let id = table.next;
+        let connection = Arc::new(connection);
+        table.next += 1;
+        table.open.insert(id, connection.clone());
         Some(Slot { id, connection, connections: self.clone() })
     }
 
     /// Closes an idle connection because the open file limit has been reached.
-    pub(crate) fn evict_one(&self, why: &io::Error) {
-        let mut all = lock(&self.all);
-        if !std::mem::replace(&mut all.warned, true) {
-            let count = all.open.len();
+    pub(crate) fn evict_one(&self, error: &io::Error) {
+        let mut table = lock(&self.table);
+        if !std::mem::replace(&mut table.warned, true) {
+            let count = table.open.len();
             tracing::warn!(
-                "cannot accept more than {count} HTTP connections, so idle ones are being closed: {why}"
+                "cannot accept more than {count} HTTP connections, so idle ones are being closed: {error}"
             );
         }
-        all.close_idle(|(activity, _)| activity <= Activity::Receiving);
+        table.close_idle(|(activity, _)| activity <= Activity::Receiving);
     }
 }
 
 impl ConnectionTable {
-    /// Closes the least active connection for which `may` returns true, preferring the oldest.
-    fn close_idle(&mut self, may: impl Fn((Activity, Instant)) -> bool) -> bool {
-        let all = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
-        let Some(((activity, _), id)) = all.filter(|(does, _)| may(*does)).min() else { return false };
+    /// Closes the least active connection for which `may_close` returns true, preferring the oldest.
+    fn close_idle(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
+        let activities = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
+        let Some(((activity, _), id)) = activities.filter(|(activity, _)| may_close(*activity)).min() else {
+            return false;
+        };
         // Stop counting the connection now, even though closing it takes a moment.
         if let Some(connection) = self.open.remove(&id) {
             if activity == Activity::Queued {
@@ -206,9 +209,9 @@ impl Slot {
     }
 
     /// Starts a request, either immediately or once a slot becomes free.
-    pub(crate) async fn begin(&self, at_once: bool) -> Result<Request, ApiError> {
+    pub(crate) async fn begin(&self, skip_queue: bool) -> Result<Request, ApiError> {
         let connection = self.connection.clone();
-        let permit = if at_once {
+        let permit = if skip_queue {
             None
         } else {
             connection.set_activity(Activity::Queued);
@@ -225,7 +228,7 @@ impl Slot {
         };
         lock(&connection.state).permit = permit;
         connection.set_activity(Activity::Processing);
-        Ok(Request(connection))
+        Ok(Request { connection })
     }
 
     /// Wraps the stream of this connection to track its activity.
@@ -236,17 +239,19 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        lock(&self.connections.all).open.remove(&self.id);
+        lock(&self.connections.table).open.remove(&self.id);
         self.connections.closed.notify_waiters();
     }
 }
 
 /// An in-flight request. It lasts until its response has been fully generated.
-pub(crate) struct Request(Arc<Connection>);
+pub(crate) struct Request {
+    connection: Arc<Connection>,
+}
 
 impl Drop for Request {
     fn drop(&mut self) {
-        self.0.set_activity(Activity::Flushing);
+        self.connection.set_activity(Activity::Flushing);
     }
 }
 
@@ -289,11 +294,11 @@ pub(crate) struct WatchedStream<S> {
 }
 
 impl<S> WatchedStream<S> {
-    fn record_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if written.is_ready() {
+    fn record_write(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if result.is_ready() {
             self.connection.on_write();
         }
-        written
+        result
     }
 }
 
@@ -301,14 +306,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let before = into.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(context, into);
-        if into.filled().len() > before {
+        let filled = buffer.filled().len();
+        let result = Pin::new(&mut self.stream).poll_read(context, buffer);
+        if buffer.filled().len() > filled {
             self.connection.record_activity();
         }
-        read
+        result
     }
 }
 
@@ -316,19 +321,19 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        from: &[u8],
+        bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, from);
-        self.record_write(written)
+        let result = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.record_write(result)
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        from: &[IoSlice<'_>],
+        bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, from);
-        self.record_write(written)
+        let result = Pin::new(&mut self.stream).poll_write_vectored(context, bytes);
+        self.record_write(result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -336,11 +341,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.stream).poll_flush(context);
-        if flushed.is_ready() {
+        let result = Pin::new(&mut self.stream).poll_flush(context);
+        if result.is_ready() {
             self.connection.on_flush();
         }
-        flushed
+        result
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

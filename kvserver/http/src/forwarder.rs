@@ -23,8 +23,8 @@ pub struct Forwarder(Arc<dyn Fn(Context, NodeRpcRequest) -> ResponseFuture + Sen
 
 impl Forwarder {
     /// Forwards calls through this function.
-    pub fn with(carry: impl Fn(Context, NodeRpcRequest) -> ResponseFuture + Send + Sync + 'static) -> Node {
-        Node::from(Forwarder(Arc::new(carry)))
+    pub fn with(forward: impl Fn(Context, NodeRpcRequest) -> ResponseFuture + Send + Sync + 'static) -> Node {
+        Node::from(Forwarder(Arc::new(forward)))
     }
 }
 

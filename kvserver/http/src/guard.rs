@@ -38,7 +38,7 @@ fn host_name(host: &str) -> String {
 
 pub(crate) struct Guard {
     /// Whether host names are restricted.
-    limited: bool,
+    is_restricted: bool,
     hosts: Arc<Hosts>,
 }
 
@@ -46,15 +46,15 @@ impl Guard {
     /// Creates the guard for a socket. On a socket that other machines can reach, the configured names are enforced
     /// only if the socket gives access to keys, because Prometheus and orchestrators use their own host names.
     pub(crate) fn for_socket(address: SocketAddr, hosts: Arc<Hosts>, only_health: bool) -> Guard {
-        let limited = address.ip().is_loopback() || (!only_health && !hosts.0.is_empty());
-        Guard { limited, hosts }
+        let is_restricted = address.ip().is_loopback() || (!only_health && !hosts.0.is_empty());
+        Guard { is_restricted, hosts }
     }
 
     pub(crate) fn check<B>(&self, request: &Request<B>) -> Result<(), ApiError> {
         let headers = request.headers();
         let host = header_text(headers, HOST);
         if let Some(host) =
-            host.filter(|host| self.limited && !is_local_host(host) && !self.hosts.contains(host))
+            host.filter(|host| self.is_restricted && !is_local_host(host) && !self.hosts.contains(host))
         {
             return Err(ApiError::new(
                 StatusCode::MISDIRECTED_REQUEST,
@@ -65,12 +65,12 @@ impl Guard {
                 ),
             ));
         }
-        let foreign = header_text(headers, ORIGIN).is_some_and(|origin| {
-            let from = origin.split_once("://").map(|(_, from)| from);
+        let is_cross_site = header_text(headers, ORIGIN).is_some_and(|origin| {
+            let origin_host = origin.split_once("://").map(|(_, origin_host)| origin_host);
             // A proxy may use a different host name or port than the browser.
-            from != host && !from.is_some_and(|from| self.hosts.contains(from))
+            origin_host != host && !origin_host.is_some_and(|origin_host| self.hosts.contains(origin_host))
         });
-        if foreign {
+        if is_cross_site {
             return Err(ApiError::new(
                 StatusCode::FORBIDDEN,
                 "cross-site requests are not allowed. Use a non-browser client, or a page served by this server",
@@ -88,6 +88,9 @@ fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
 fn is_local_host(host: &str) -> bool {
     let name = host_name(host);
     // The name in a server's certificate cannot belong to a website.
-    let certified = name.ends_with(&server_name(""));
-    certified || name == "localhost" || name.ends_with(".localhost") || name.parse::<IpAddr>().is_ok()
+    let is_certificate_name = name.ends_with(&server_name(""));
+    is_certificate_name
+        || name == "localhost"
+        || name.ends_with(".localhost")
+        || name.parse::<IpAddr>().is_ok()
 }

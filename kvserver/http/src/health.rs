@@ -76,7 +76,8 @@ pub(crate) async fn health(app: App) -> Result<Response, ApiError> {
         problems: Vec<String>,
         index: u64,
     }
-    let (status, checks) = (app.status().await?, app.checks().await?);
+    let status = app.status().await?;
+    let checks = app.checks().await?;
     let ready = checks.iter().all(passes);
     let problems = checks.into_iter().filter_map(|check| check.problem).collect();
     Ok(json(StatusCode::OK, &Health { alive: true, ready, problems, index: status.applied_index }))
@@ -94,18 +95,20 @@ pub(crate) async fn ready(app: App, uri: Uri) -> Result<Response, ApiError> {
     let checks = app.checks().await?;
     let ready = checks.iter().all(passes);
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let mut said = String::new();
+    let mut report = String::new();
     for check in checks.iter().filter(|check| verbose || !passes(check)) {
-        let (sign, what) = (if passes(check) { '+' } else { '-' }, check.problem.as_deref().unwrap_or("ok"));
-        writeln!(said, "[{sign}] {}: {what}", check.name).expect("writing to a string cannot fail");
+        let sign = if passes(check) { '+' } else { '-' };
+        let detail = check.problem.as_deref().unwrap_or("ok");
+        writeln!(report, "[{sign}] {}: {detail}", check.name).expect("writing to a string cannot fail");
     }
-    said.push_str(if ready { "ok\n" } else { "not ready\n" });
-    Ok(text(status, said))
+    report.push_str(if ready { "ok\n" } else { "not ready\n" });
+    Ok(text(status, report))
 }
 
 /// Returns the metrics for Prometheus.
 pub(crate) async fn metrics(app: App, headers: HeaderMap) -> Result<Response, ApiError> {
-    let (status, metrics) = (app.status().await?, &app.backend.metrics);
+    let status = app.status().await?;
+    let metrics = &app.backend.metrics;
     if let Some(tls) = &app.backend.tls {
         metrics.set_certificate_expiry(&tls.expiry());
     }
@@ -135,9 +138,9 @@ pub(crate) async fn not_found(uri: Uri) -> ApiError {
 
 /// Explains that this socket serves only health checks.
 pub(crate) async fn health_only_fallback() -> ApiError {
-    let sentence = "this port serves only GET /livez, /readyz, /health and /metrics. Keys are available at the address \
+    let message = "this port serves only GET /livez, /readyz, /health and /metrics. Keys are available at the address \
          in `api.listen`";
-    ApiError::new(StatusCode::NOT_FOUND, sentence)
+    ApiError::new(StatusCode::NOT_FOUND, message)
 }
 
 pub(crate) async fn method_not_allowed(method: Method, uri: Uri) -> ApiError {

@@ -4,11 +4,11 @@ use crate::App;
 use crate::answer::{
     ApiError, ReadFields, add_index_header, add_read_headers, consistency_name, json, set_content_headers,
 };
-use crate::body::collect;
+use crate::body::collect_for_write;
 use crate::conditions::only_if_absent;
 use crate::query::{Query, decode};
 use crate::update::update;
-use crate::write::{Write, deletion, write as written};
+use crate::write::{Write, parse_deletion, parse_write};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
@@ -28,25 +28,25 @@ pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
         #[serde(flatten)]
         value: KeyValue,
         #[serde(flatten)]
-        how: ReadFields,
+        read_fields: ReadFields,
     }
     #[derive(Serialize)]
     struct NotFoundResponse {
         success: bool,
         error: String,
         #[serde(flatten)]
-        how: ReadFields,
+        read_fields: ReadFields,
     }
     let key = key(&uri);
     let query = Query::parse(&uri, &["consistency", "raw"])?;
     // The key itself is the first key with this prefix.
-    let first = app.node.pairs(context(), key.clone(), None, 1, query.consistency);
-    let Pairs { pairs, how: read, .. } = app.await_response(first).await??;
-    let how = ReadFields::from(&read);
+    let call = app.node.pairs(context(), key.clone(), None, 1, query.consistency);
+    let Pairs { pairs, how: read_info, .. } = app.await_response(call).await??;
+    let read_fields = ReadFields::from(&read_info);
     let mut response = match pairs.into_iter().next().filter(|pair| pair.key == key) {
         None => {
             let error = format!("key not found: {:?}", String::from_utf8_lossy(&key));
-            json(StatusCode::NOT_FOUND, &NotFoundResponse { success: false, error, how })
+            json(StatusCode::NOT_FOUND, &NotFoundResponse { success: false, error, read_fields })
         }
         Some(pair) if query.raw => {
             let is_text = std::str::from_utf8(&pair.value).is_ok();
@@ -57,27 +57,25 @@ pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
             );
             response
         }
-        Some(pair) => json(StatusCode::OK, &ValueResponse { value: key_value(None, Some(&pair.value)), how }),
+        Some(pair) => {
+            json(StatusCode::OK, &ValueResponse { value: key_value(None, Some(&pair.value)), read_fields })
+        }
     };
-    add_read_headers(&mut response, &read);
+    add_read_headers(&mut response, &read_info);
     Ok(response)
 }
 
 pub(crate) async fn write(app: App, request: Request) -> Result<Response, ApiError> {
-    let (parts, body) = request.into_parts();
-    Query::parse_for_write(&parts.uri)?;
-    let body = collect(&app, &parts.headers, body).await?;
+    let (parts, body) = collect_for_write(&app, request).await?;
     let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let write = written(&body, content_type)?;
+    let write = parse_write(&body, content_type)?;
     let write = if only_if_absent(&parts.headers) { write.only_if_absent()? } else { write };
     execute_write(&app, &parts.uri, write).await
 }
 
 pub(crate) async fn delete(app: App, request: Request) -> Result<Response, ApiError> {
-    let (parts, body) = request.into_parts();
-    Query::parse_for_write(&parts.uri)?;
-    let body = collect(&app, &parts.headers, body).await?;
-    execute_write(&app, &parts.uri, deletion(&body)?).await
+    let (parts, body) = collect_for_write(&app, request).await?;
+    execute_write(&app, &parts.uri, parse_deletion(&body)?).await
 }
 
 /// Executes a write.
@@ -113,22 +111,23 @@ pub(crate) async fn list(app: App, uri: Uri) -> Result<Response, ApiError> {
         #[serde(skip_serializing_if = "Option::is_none")]
         next: Option<String>,
         #[serde(flatten)]
-        how: ReadFields,
+        read_fields: ReadFields,
     }
     let query = Query::parse(&uri, &["prefix", "after", "limit", "consistency"])?;
-    let (prefix, limit) = (query.prefix.clone(), query.limit.unwrap_or(1_000));
-    let listed = app.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
-    let Pairs { pairs, more, how, .. } = app.await_response(listed).await??;
+    let prefix = query.prefix.clone();
+    let limit = query.limit.unwrap_or(1_000);
+    let call = app.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
+    let Pairs { pairs, more, how: read_info, .. } = app.await_response(call).await??;
     let last = pairs.last().filter(|_| more);
-    let listed = ListResponse {
+    let page = ListResponse {
         keys: pairs.iter().filter_map(Pair::text).collect(),
         others: pairs.iter().filter(|pair| pair.text().is_none()).map(pair).collect(),
         more,
         next: last.map(|last| next_page_path(&query, &last.key, limit)),
-        how: ReadFields::from(&how),
+        read_fields: ReadFields::from(&read_info),
     };
-    let mut response = json(StatusCode::OK, &listed);
-    add_read_headers(&mut response, &how);
+    let mut response = json(StatusCode::OK, &page);
+    add_read_headers(&mut response, &read_info);
     Ok(response)
 }
 

@@ -1,7 +1,7 @@
 //! The HTTP API of a server: keys, cluster management and health checks, for `curl` and other programs.
 //!
 //! ```text
-//! listen (sockets) ─▶ server (connections) ─▶ guard (browsers) ─▶ keys · store · services · transfer · cluster · health ─▶ ask ─▶ the node
+//! listen (sockets) ─▶ server (connections) ─▶ guard (browsers) ─▶ keys · store · services · transfer · cluster · health ─▶ forwarder ─▶ the node
 //! ```
 //!
 //! Invariants

@@ -25,7 +25,7 @@ pub struct ListenAddress {
     /// An IP address or a host name, with a port.
     pub address: String,
     /// Whether access is restricted to this machine.
-    pub only_here: bool,
+    pub loopback_only: bool,
 }
 
 impl ListenAddress {
@@ -40,41 +40,45 @@ impl ListenAddress {
     /// Returns an error if the name cannot be resolved yet, or [`ErrorKind::PermissionDenied`] if access is restricted
     /// to this machine but other machines could reach the address.
     pub fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
-        let found: Vec<SocketAddr> = self.address.to_socket_addrs()?.collect();
-        match found.iter().find(|one| self.only_here && !one.ip().is_loopback()) {
-            Some(outside) => Err(io::Error::new(
+        let addresses: Vec<SocketAddr> = self.address.to_socket_addrs()?.collect();
+        match addresses.iter().find(|address| self.loopback_only && !address.ip().is_loopback()) {
+            Some(external) => Err(io::Error::new(
                 ErrorKind::PermissionDenied,
-                format!("{} is reachable from other machines", outside.ip()),
+                format!("{} is reachable from other machines", external.ip()),
             )),
-            None if found.is_empty() => {
+            None if addresses.is_empty() => {
                 Err(io::Error::new(ErrorKind::NotFound, "the host name has no address"))
             }
-            None => Ok(found),
+            None => Ok(addresses),
         }
     }
 
-    /// Spawns a thread that listens on each new address that the name resolves to, and sends the sockets to `to` until
-    /// the receiver is dropped. `known` lists the addresses already in use.
+    /// Spawns a thread that listens on each new address that the name resolves to, and sends the sockets to
+    /// `sender` until the receiver is dropped. `known` lists the addresses already in use.
     ///
     /// # Errors
     /// Returns an error if the thread cannot be started.
-    pub fn watch_dns(self, known: Vec<SocketAddr>, to: mpsc::UnboundedSender<TcpListener>) -> io::Result<()> {
+    pub fn watch_dns(
+        self,
+        known: Vec<SocketAddr>,
+        sender: mpsc::UnboundedSender<TcpListener>,
+    ) -> io::Result<()> {
         // Port 0 would bind to a different port each time.
         if self.is_host_name() && !self.address.ends_with(":0") {
-            let follow = move || self.poll_dns(known, &to);
-            thread::Builder::new().name("addresses".to_owned()).spawn(follow)?;
+            let poll = move || self.poll_dns(known, &sender);
+            thread::Builder::new().name("addresses".to_owned()).spawn(poll)?;
         }
         Ok(())
     }
 
-    fn poll_dns(&self, mut known: Vec<SocketAddr>, to: &mpsc::UnboundedSender<TcpListener>) {
-        let mut told = None;
-        while !to.is_closed() {
-            let problem = self.open_new(&mut known, to).err();
-            if let Some(why) = problem.as_ref().filter(|_| problem != told) {
-                tracing::warn!("cannot listen on a new address for {}: {why}", self.address);
+    fn poll_dns(&self, mut known: Vec<SocketAddr>, sender: &mpsc::UnboundedSender<TcpListener>) {
+        let mut last_problem = None;
+        while !sender.is_closed() {
+            let problem = self.open_new(&mut known, sender).err().map(|error| error.to_string());
+            if let Some(reason) = problem.as_ref().filter(|_| problem != last_problem) {
+                tracing::warn!("cannot listen on a new address for {}: {reason}", self.address);
             }
-            told = problem;
+            last_problem = problem;
             thread::sleep(LOOKUP_INTERVAL);
         }
     }
@@ -83,16 +87,16 @@ impl ListenAddress {
     fn open_new(
         &self,
         known: &mut Vec<SocketAddr>,
-        to: &mpsc::UnboundedSender<TcpListener>,
-    ) -> Result<(), String> {
-        let found = match self.resolve() {
-            Ok(found) => found,
-            Err(why) if why.kind() == ErrorKind::PermissionDenied => return Err(why.to_string()),
+        sender: &mpsc::UnboundedSender<TcpListener>,
+    ) -> io::Result<()> {
+        let addresses = match self.resolve() {
+            Ok(addresses) => addresses,
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(error),
             // If the lookup fails, assume that the addresses have not changed.
             Err(_) => return Ok(()),
         };
         let mut result = Ok(());
-        for address in found {
+        for address in addresses {
             if known.contains(&address) {
                 continue;
             }
@@ -101,9 +105,9 @@ impl ListenAddress {
                     tracing::info!("{} now also resolves to {address}; listening there", self.address);
                     known.push(address);
                     // The receiver may have been dropped.
-                    let _ = to.send(socket);
+                    let _ = sender.send(socket);
                 }
-                Err(why) => result = Err(format!("{address}: {why}")),
+                Err(error) => result = Err(io::Error::new(error.kind(), format!("{address}: {error}"))),
             }
         }
         result
@@ -113,18 +117,18 @@ impl ListenAddress {
 /// Accepts connections from several sockets, including ones that are added later.
 pub(crate) struct Listener {
     sockets: Vec<(SocketAddr, tokio::net::TcpListener)>,
-    later: mpsc::UnboundedReceiver<TcpListener>,
+    new_sockets: mpsc::UnboundedReceiver<TcpListener>,
 }
 
 impl Listener {
-    /// Accepts connections on this socket and on any new addresses that `place` resolves to. The listener must be
-    /// created in the runtime that uses it.
-    pub(crate) fn new(first: TcpListener, place: Option<ListenAddress>) -> io::Result<Listener> {
-        let (to, later) = mpsc::unbounded_channel();
-        let known = first.local_addr()?;
-        let mut listener = Listener { sockets: Vec::new(), later };
+    /// Accepts connections on this socket and on any new addresses that `listen_address` resolves to. The
+    /// listener must be created in the runtime that uses it.
+    pub(crate) fn new(first: TcpListener, listen_address: Option<ListenAddress>) -> io::Result<Listener> {
+        let (sender, new_sockets) = mpsc::unbounded_channel();
+        let address = first.local_addr()?;
+        let mut listener = Listener { sockets: Vec::new(), new_sockets };
         listener.add(first)?;
-        place.map_or(Ok(()), |place| place.watch_dns(vec![known], to))?;
+        listen_address.map_or(Ok(()), |listen_address| listen_address.watch_dns(vec![address], sender))?;
         Ok(listener)
     }
 
@@ -137,17 +141,17 @@ impl Listener {
     /// Returns the next connection and the local address at which it arrived.
     pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
-            let any = poll_fn(|context| {
-                for (at, socket) in &self.sockets {
+            let next_connection = poll_fn(|context| {
+                for (address, socket) in &self.sockets {
                     if let Poll::Ready(accepted) = socket.poll_accept(context) {
-                        return Poll::Ready(accepted.map(|(stream, _)| (stream, *at)));
+                        return Poll::Ready(accepted.map(|(stream, _)| (stream, *address)));
                     }
                 }
                 Poll::Pending
             });
             tokio::select! {
-                accepted = any => return accepted,
-                Some(socket) = self.later.recv() => self.add(socket)?,
+                accepted = next_connection => return accepted,
+                Some(socket) = self.new_sockets.recv() => self.add(socket)?,
             }
         }
     }

@@ -8,6 +8,7 @@ use axum::http::Uri;
 use kv_cluster::protocol::Consistency;
 use kv_store::Bytes;
 use percent_encoding::percent_decode_str;
+use std::str::FromStr;
 
 /// The parameters of a request.
 #[derive(Debug, Default)]
@@ -26,48 +27,37 @@ pub(crate) struct Query {
 impl Query {
     /// Checks that a write has no parameters. Its conditions belong in the body.
     pub(crate) fn parse_for_write(uri: &Uri) -> Result<Query, ApiError> {
-        let instead = "; to compare first, use {\"if\":\"old\"} in the body";
-        Query::parse(uri, &[]).map_err(|why| why.with_suffix(instead))
+        let hint = "; to compare first, use {\"if\":\"old\"} in the body";
+        Query::parse(uri, &[]).map_err(|error| error.with_suffix(hint))
     }
 
-    /// Parses the parameters, rejecting any that are not in `known`.
-    pub(crate) fn parse(uri: &Uri, known: &[&str]) -> Result<Query, ApiError> {
+    /// Parses the parameters, rejecting any that are not in `allowed`.
+    pub(crate) fn parse(uri: &Uri, allowed: &[&str]) -> Result<Query, ApiError> {
         let mut query = Query::default();
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let bytes = decode(&value.replace('+', " "));
             let value = String::from_utf8_lossy(&bytes);
-            if !known.contains(&name) {
-                let known = if known.is_empty() {
+            if !allowed.contains(&name) {
+                let allowed = if allowed.is_empty() {
                     "none".to_owned()
                 } else {
-                    format!("one of: {}", known.join(", "))
+                    format!("one of: {}", allowed.join(", "))
                 };
                 return Err(ApiError::bad_request(format!(
-                    "unknown parameter `{}`; expected {known}",
+                    "unknown parameter `{}`; expected {allowed}",
                     name.escape_debug()
                 )));
             }
             match name {
-                "consistency" => query.consistency = value.parse().map_err(ApiError::bad_request)?,
+                "consistency" => query.consistency = value.parse().map_err(ApiError::invalid)?,
                 "raw" => query.raw = parse_flag(name, &value)?,
                 "verbose" => query.verbose = parse_flag(name, &value)?,
                 "prefix" => query.prefix = bytes,
                 "after" => query.after = Some(bytes),
                 "key" => query.key = Some(bytes),
-                "revision" => {
-                    let revision = value.parse().ok().filter(|revision| *revision > 0);
-                    query.revision = Some(
-                        revision
-                            .ok_or_else(|| ApiError::bad_request("`revision` must be a positive integer"))?,
-                    );
-                }
-                "limit" => {
-                    let limit = value.parse().ok().filter(|limit| *limit > 0);
-                    query.limit = Some(
-                        limit.ok_or_else(|| ApiError::bad_request("`limit` must be a positive integer"))?,
-                    );
-                }
+                "revision" => query.revision = Some(parse_positive(name, &value)?),
+                "limit" => query.limit = Some(parse_positive(name, &value)?),
                 _ => {}
             }
         }
@@ -82,6 +72,11 @@ fn parse_flag(name: &str, value: &str) -> Result<bool, ApiError> {
         "false" | "0" => Ok(false),
         _ => Err(ApiError::bad_request(format!("`{name}` must be true or false"))),
     }
+}
+
+fn parse_positive<T: FromStr + Default + PartialOrd>(name: &str, value: &str) -> Result<T, ApiError> {
+    let number = value.parse().ok().filter(|number| *number > T::default());
+    number.ok_or_else(|| ApiError::bad_request(format!("`{name}` must be a positive integer")))
 }
 
 /// Decodes a percent-encoded part of a URL.

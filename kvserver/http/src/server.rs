@@ -45,7 +45,7 @@ pub struct Backend {
     /// Its metrics.
     pub metrics: Arc<Metrics>,
     /// The known HTTP addresses of the servers.
-    pub places: BTreeMap<Server, String>,
+    pub http_addresses: BTreeMap<Server, String>,
     /// The TLS configuration. If set, every connection is encrypted and requires a client certificate or a login.
     pub tls: Option<Tls>,
 }
@@ -53,7 +53,7 @@ pub struct Backend {
 impl From<Node> for Backend {
     /// Creates a backend without any additional cluster information.
     fn from(node: Node) -> Backend {
-        Backend { node, sessions: None, metrics: Arc::default(), places: BTreeMap::new(), tls: None }
+        Backend { node, sessions: None, metrics: Arc::default(), http_addresses: BTreeMap::new(), tls: None }
     }
 }
 
@@ -75,8 +75,8 @@ pub struct Limits {
 impl Default for Limits {
     /// 1,000 connections, 30 s for each timeout, and 4 imports.
     fn default() -> Self {
-        let long = Duration::from_secs(30);
-        Limits { connections: 1_000, header: long, body: long, answer: long, imports: 4 }
+        let timeout = Duration::from_secs(30);
+        Limits { connections: 1_000, header: timeout, body: timeout, answer: timeout, imports: 4 }
     }
 }
 
@@ -84,7 +84,7 @@ impl Default for Limits {
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
     /// The address of the socket, if it may change.
-    pub place: Option<ListenAddress>,
+    pub listen_address: Option<ListenAddress>,
     /// The TLS configuration. If set, every connection is encrypted and requires a client certificate or a login.
     pub tls: Option<Tls>,
     /// The accepted host names. If empty, this machine's names are accepted, or any name if the socket is reachable
@@ -136,23 +136,6 @@ impl HttpServer {
         Ok(server)
     }
 
-    /// Starts serving only health checks on this socket, without requiring a certificate.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`HttpServer::open`].
-    pub fn open_for_health(
-        socket: TcpListener,
-        backend: impl Into<Backend>,
-        limits: Limits,
-    ) -> io::Result<HttpServer> {
-        let server = HttpServer::open_early(
-            socket,
-            ServerOptions { only_health: true, limits, ..ServerOptions::default() },
-        )?;
-        server.set_backend(backend);
-        Ok(server)
-    }
-
     /// Starts serving before the backend is available. In the meantime, it reports that the process is alive.
     ///
     /// # Errors
@@ -161,17 +144,19 @@ impl HttpServer {
         let address = socket.local_addr()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = {
-            let _inside = runtime.enter();
-            Listener::new(socket, options.place.clone())?
+            let _runtime_guard = runtime.enter();
+            Listener::new(socket, options.listen_address.clone())?
         };
         let (stop, stopped) = oneshot::channel();
         let startup = health::startup_router();
         let routes =
             Arc::new(RwLock::new(Routers { checked: startup.clone(), unchecked: startup, metrics: None }));
-        let (only_health, limits, present) = (options.only_health, options.limits.clone(), routes.clone());
+        let only_health = options.only_health;
+        let limits = options.limits.clone();
+        let current_routes = routes.clone();
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
-            .spawn(move || runtime.block_on(serve(listener, options, present, stopped)))?;
+            .spawn(move || runtime.block_on(serve(listener, options, current_routes, stopped)))?;
         Ok(HttpServer { address, only_health, limits, routes, stop: Some(stop), thread: Some(thread) })
     }
 
@@ -179,8 +164,8 @@ impl HttpServer {
     pub fn set_backend(&self, backend: impl Into<Backend>) {
         let imports = Arc::new(Semaphore::new(self.limits.imports));
         let backend: Arc<Backend> = Arc::new(backend.into());
-        let (node, metrics) =
-            (backend.node.clone(), backend.sessions.as_ref().map(|_| backend.metrics.clone()));
+        let node = backend.node.clone();
+        let metrics = backend.sessions.as_ref().map(|_| backend.metrics.clone());
         let app = App { node, backend, limits: self.limits.clone(), imports };
         let routes =
             |checks| if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) };
@@ -215,21 +200,23 @@ async fn serve(
     mut stopped: oneshot::Receiver<()>,
 ) {
     let ServerOptions { tls, limits, hosts, only_health, .. } = options;
-    let (connections, under_way) = (Connections::new(limits.connections), GracefulShutdown::new());
+    let connections = Connections::new(limits.connections);
+    let graceful = GracefulShutdown::new();
     batching::start();
-    let (hosts, header) = (Arc::new(Hosts::new(&hosts)), limits.header);
+    let hosts = Arc::new(Hosts::new(&hosts));
+    let header = limits.header;
     loop {
         let accepted = async {
             let accepted = listener.accept().await;
             if accepted.is_ok() { (accepted, Some(connections.admit().await)) } else { (accepted, None) }
         };
-        let (stream, at, slot) = tokio::select! {
+        let (stream, local_address, slot) = tokio::select! {
             biased;
             _ = &mut stopped => break,
             accepted = accepted => match accepted {
                 (Ok((stream, at)), Some(slot)) => (stream, at, slot),
                 (accepted, _) => {
-                    accepted.err().iter().for_each(|why| connections.evict_one(why));
+                    accepted.err().iter().for_each(|error| connections.evict_one(error));
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
@@ -242,12 +229,13 @@ async fn serve(
             client: Client { address: stream.peer_addr().ok(), channel: Channel::Plain, credentials: None },
             slot: slot.clone(),
             routes: routes.clone(),
-            guard: Guard::for_socket(at, hosts.clone(), only_health),
+            guard: Guard::for_socket(local_address, hosts.clone(), only_health),
             header,
         };
-        let (tls, watcher) = (tls.clone(), under_way.watcher());
+        let tls = tls.clone();
+        let watcher = graceful.watcher();
         tokio::spawn(async move {
-            let served = async {
+            let serving = async {
                 match tls {
                     None => serve_connection(stream, context, watcher).await,
                     Some(tls) => {
@@ -261,7 +249,7 @@ async fn serve(
                                     () = Trust::new(&tls, certificate).ended() => {}
                                 }
                             }
-                            Ok(Err(why)) => log_refused_certificate(context.client.address, &why),
+                            Ok(Err(error)) => log_refused_certificate(context.client.address, &error),
                             Err(_) => {}
                         }
                     }
@@ -270,12 +258,12 @@ async fn serve(
             tokio::select! {
                 biased;
                 () = slot.evicted() => {}
-                () = served => {}
+                () = serving => {}
             }
         });
     }
     drop(listener);
-    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, under_way.shutdown()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, graceful.shutdown()).await;
 }
 
 /// The state of a connection.
@@ -296,15 +284,15 @@ impl ConnectionContext {
 
     async fn handle(&self, mut request: hyper::Request<Incoming>) -> Response {
         request.extensions_mut().insert(self.client.clone());
-        let refused = self.guard.check(&request).err();
+        let rejection = self.guard.check(&request).err();
         // A rejected request does not need a slot.
-        let at_once = refused.is_some() || health::is_health_path(request.uri().path());
-        let turn = match self.slot.begin(at_once).await {
-            Ok(turn) => turn,
-            Err(why) => {
-                let mut refused = why.into_response();
-                refused.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-                return refused;
+        let skip_queue = rejection.is_some() || health::is_health_path(request.uri().path());
+        let in_flight = match self.slot.begin(skip_queue).await {
+            Ok(in_flight) => in_flight,
+            Err(error) => {
+                let mut rejection = error.into_response();
+                rejection.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                return rejection;
             }
         };
         let request = request.map(Body::new);
@@ -314,14 +302,14 @@ impl ConnectionContext {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
             if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }
         };
-        let response = match refused {
-            Some(why) => why.into_response(),
+        let response = match rejection {
+            Some(error) => error.into_response(),
             None => match tower_service::Service::call(&mut routes, request).await {
                 Ok(response) => response,
                 Err(never) => match never {},
             },
         };
-        response.map(|body| turn.wrap_body(body))
+        response.map(|body| in_flight.wrap_body(body))
     }
 }
 
@@ -331,7 +319,9 @@ async fn serve_connection(
     context: ConnectionContext,
     watcher: Watcher,
 ) {
-    let (stream, header, context) = (context.slot.watch(stream), context.header, Arc::new(context));
+    let stream = context.slot.watch(stream);
+    let header = context.header;
+    let context = Arc::new(context);
     let service = hyper::service::service_fn(move |request: hyper::Request<Incoming>| {
         let context = context.clone();
         // The path is left out, because keys can be confidential.

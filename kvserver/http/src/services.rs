@@ -29,8 +29,8 @@ fn not_registered(name: &str, address: &str) -> ApiError {
 /// Returns the pairs under these keys, and the revision of the read.
 async fn registered(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiError> {
     let answer = find(app, Read::of(keys), Consistency::Strong).await?;
-    let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
-    Ok((answer.revision, found.pairs))
+    let Done::Read(read_result) = answer.done else { unreachable!("a read returns pairs") };
+    Ok((answer.revision, read_result.pairs))
 }
 
 /// Returns the lease attached to a registered address.
@@ -42,9 +42,9 @@ async fn lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError
 async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
     Query::parse(uri, &[])?;
     let (revision, pairs) = registered(app, services::keys(name)).await?;
-    let found = pairs.iter().filter_map(|pair| services::parse_key(&pair.key));
-    let found: Vec<Value> = found.map(|(name, address)| service_json(&name, &address)).collect();
-    Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": found })))
+    let entries = pairs.iter().filter_map(|pair| services::parse_key(&pair.key));
+    let entries: Vec<Value> = entries.map(|(name, address)| service_json(&name, &address)).collect();
+    Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": entries })))
 }
 
 pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
@@ -52,7 +52,7 @@ pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
 }
 
 pub(crate) async fn list_one(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, ApiError> {
-    list(&app, &uri, Some(&services::validate_name(&name).map_err(ApiError::bad_request)?)).await
+    list(&app, &uri, Some(&services::validate_name(&name).map_err(ApiError::invalid)?)).await
 }
 
 pub(crate) async fn register(
@@ -67,13 +67,14 @@ pub(crate) async fn register(
     }
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
-    let name = services::validate_name(&name).map_err(ApiError::bad_request)?;
+    let name = services::validate_name(&name).map_err(ApiError::invalid)?;
     let body = collect(&app, &parts.headers, body).await?;
     let seconds = if body.is_empty() {
         DEFAULT_TTL_SECONDS
     } else {
-        let read = serde_json::from_slice::<RegisterRequest>(&body);
-        read.map_err(|why| ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {why}"#)))?
+        let request = serde_json::from_slice::<RegisterRequest>(&body);
+        request
+            .map_err(|error| ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {error}"#)))?
             .seconds
             .max(1)
     };
@@ -82,9 +83,9 @@ pub(crate) async fn register(
     for command in services::register(&name, std::slice::from_ref(&address), lease) {
         execute(&app, command).await?;
     }
-    let mut told = service_json(&name, &address);
-    told["seconds"] = seconds.into();
-    Ok(json(StatusCode::OK, &told))
+    let mut response = service_json(&name, &address);
+    response["seconds"] = seconds.into();
+    Ok(json(StatusCode::OK, &response))
 }
 
 pub(crate) async fn renew(
@@ -96,9 +97,9 @@ pub(crate) async fn renew(
     let lease = lease(&app, &name, &address).await?;
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     let seconds = seconds.first().copied().filter(|seconds| *seconds > 0);
-    let mut told = service_json(&name, &address);
-    told["seconds"] = seconds.ok_or_else(|| not_registered(&name, &address))?.into();
-    Ok(json(StatusCode::OK, &told))
+    let mut response = service_json(&name, &address);
+    response["seconds"] = seconds.ok_or_else(|| not_registered(&name, &address))?.into();
+    Ok(json(StatusCode::OK, &response))
 }
 
 /// Returns whether the service is registered at the address, and its remaining TTL.
@@ -109,11 +110,11 @@ pub(crate) async fn health(
 ) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     let lease = lease(&app, &name, &address).await?;
-    let left = app.await_response(app.node.remaining(context(), lease)).await??;
-    let (left, seconds) = left.ok_or_else(|| not_registered(&name, &address))?;
-    let mut told = service_json(&name, &address);
-    (told["seconds"], told["left"]) = (seconds.into(), left.into());
-    Ok(json(StatusCode::OK, &told))
+    let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
+    let (remaining, seconds) = remaining.ok_or_else(|| not_registered(&name, &address))?;
+    let mut response = service_json(&name, &address);
+    (response["seconds"], response["left"]) = (seconds.into(), remaining.into());
+    Ok(json(StatusCode::OK, &response))
 }
 
 pub(crate) async fn deregister(

@@ -3,7 +3,7 @@
 
 use crate::App;
 use crate::answer::{ApiError, json, set_content_headers};
-use crate::body::collect;
+use crate::body::collect_for_write;
 use crate::query::Query;
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, Request};
@@ -20,34 +20,31 @@ use std::io;
 /// Maximum time that the server may hold a watch request. After that, the stream sends a keep-alive line.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 
-/// Converts an error from the store.
-fn store_error(why: &Refusal) -> ApiError {
-    let status = match why {
-        Refusal::Compacted(_) => StatusCode::GONE,
-        Refusal::NoLease => StatusCode::NOT_FOUND,
-        Refusal::LeaseExists => StatusCode::CONFLICT,
-        _ => StatusCode::BAD_REQUEST,
-    };
-    ApiError::new(status, why.to_string())
+impl From<Refusal> for ApiError {
+    fn from(error: Refusal) -> ApiError {
+        let status = match error {
+            Refusal::Compacted(_) => StatusCode::GONE,
+            Refusal::NoLease => StatusCode::NOT_FOUND,
+            Refusal::LeaseExists => StatusCode::CONFLICT,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        ApiError::new(status, error.to_string())
+    }
 }
 
 pub(crate) async fn execute(app: &App, command: Command) -> Result<Answer, ApiError> {
-    let answer = app.await_response(app.node.execute(context(), command)).await??;
-    answer.map_err(|why| store_error(&why))
+    Ok(app.await_response(app.node.execute(context(), command)).await???)
 }
 
-pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Answer, ApiError> {
-    let answer = app.await_response(app.node.find(context(), read, how)).await??;
-    answer.map_err(|why| store_error(&why))
+pub(crate) async fn find(app: &App, read: Read, consistency: Consistency) -> Result<Answer, ApiError> {
+    Ok(app.await_response(app.node.find(context(), read, consistency)).await???)
 }
 
 pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError> {
-    let (parts, body) = request.into_parts();
-    Query::parse_for_write(&parts.uri)?;
-    let body = collect(&app, &parts.headers, body).await?;
+    let (_, body) = collect_for_write(&app, request).await?;
     let text =
         std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
-    let txn = json::parse_transaction(text).map_err(ApiError::bad_request)?;
+    let txn = json::parse_transaction(text).map_err(ApiError::invalid)?;
     let answer = execute(&app, Command::Do(Operation::Txn(txn))).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }
@@ -71,9 +68,8 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
 }
 
 /// Returns the next events for these keys.
-async fn events(app: &App, keys: &Keys, from: Option<Revision>, within_ms: u64) -> Result<Events, ApiError> {
-    let told = app.await_response(app.node.events(context(), keys.clone(), from, within_ms)).await??;
-    told.map_err(|why| store_error(&why))
+async fn events(app: &App, keys: &Keys, from: Option<Revision>, timeout_ms: u64) -> Result<Events, ApiError> {
+    Ok(app.await_response(app.node.events(context(), keys.clone(), from, timeout_ms)).await???)
 }
 
 /// Streams events, one per line, until the client disconnects. Empty lines serve as keep-alives.
@@ -82,21 +78,22 @@ pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
     let keys = keys(&query);
     // Errors must be detected before the header is sent.
     let first = events(&app, &keys, query.revision, 0).await?;
-    let lines = futures::stream::try_unfold((first, true), move |(told, is_first)| {
-        let (app, keys) = (app.clone(), keys.clone());
+    let lines = futures::stream::try_unfold((first, true), move |(batch, is_first)| {
+        let app = app.clone();
+        let keys = keys.clone();
         async move {
-            let told = if is_first {
-                told
+            let batch = if is_first {
+                batch
             } else {
-                let next = events(&app, &keys, Some(told.next), WATCH_TIMEOUT_MS).await;
-                next.map_err(|why| io::Error::other(format!("{why:?}")))?
+                let next = events(&app, &keys, Some(batch.next), WATCH_TIMEOUT_MS).await;
+                next.map_err(|error| io::Error::other(format!("{error:?}")))?
             };
             let line = |event| serde_json::to_string(&json::event(event)).unwrap_or_default() + "\n";
-            let mut text: String = told.events.iter().map(line).collect();
+            let mut text: String = batch.events.iter().map(line).collect();
             if text.is_empty() && !is_first {
                 text.push('\n');
             }
-            Ok::<_, io::Error>(Some((Bytes::from(text), (told, false))))
+            Ok::<_, io::Error>(Some((Bytes::from(text), (batch, false))))
         }
     });
     let mut response = Response::new(Body::from_stream(lines));
@@ -107,7 +104,7 @@ pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
 }
 
 fn parse_lease(text: &str) -> Result<LeaseId, ApiError> {
-    json::parse_lease_id(text).map_err(ApiError::bad_request)
+    json::parse_lease_id(text).map_err(ApiError::invalid)
 }
 
 fn lease_json(lease: LeaseId, seconds: i64) -> Value {
@@ -120,11 +117,9 @@ pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiErr
     struct GrantRequest {
         seconds: u32,
     }
-    let (parts, body) = request.into_parts();
-    Query::parse_for_write(&parts.uri)?;
-    let body = collect(&app, &parts.headers, body).await?;
+    let (_, body) = collect_for_write(&app, request).await?;
     let GrantRequest { seconds } = serde_json::from_slice(&body)
-        .map_err(|why| ApiError::bad_request(format!(r#"expected {{"seconds":60}}: {why}"#)))?;
+        .map_err(|error| ApiError::bad_request(format!(r#"expected {{"seconds":60}}: {error}"#)))?;
     let seconds = i64::from(seconds.max(1));
     let lease = rand::random_range(1..=LeaseId::MAX);
     execute(&app, Command::Grant { lease, seconds }).await?;
@@ -143,17 +138,17 @@ pub(crate) async fn renew(app: App, Path(name): Path<String>) -> Result<Response
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
-        _ => Err(store_error(&Refusal::NoLease)),
+        _ => Err(Refusal::NoLease.into()),
     }
 }
 
 pub(crate) async fn remaining(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
     let lease = parse_lease(&name)?;
-    let left = app.await_response(app.node.remaining(context(), lease)).await??;
-    let (left, granted) = left.ok_or_else(|| store_error(&Refusal::NoLease))?;
-    let mut told = lease_json(lease, granted);
-    told["left"] = left.into();
-    Ok(json(StatusCode::OK, &told))
+    let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
+    let (remaining, granted) = remaining.ok_or(Refusal::NoLease)?;
+    let mut response = lease_json(lease, granted);
+    response["left"] = remaining.into();
+    Ok(json(StatusCode::OK, &response))
 }
 
 pub(crate) async fn revoke(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {

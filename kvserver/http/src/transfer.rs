@@ -34,39 +34,42 @@ const PAGE_SIZE: u32 = 10_000;
 
 pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["prefix", "consistency"])?;
-    let (prefix, consistency) = (query.prefix, query.consistency);
+    let prefix = query.prefix;
+    let consistency = query.consistency;
     // Read the first page before sending the header, so that a missing leader can be reported.
     let first = page(&app, &prefix, None, consistency).await?;
-    let (how, began) = (first.how, first.revision);
-    if how.may_miss_writes() {
+    let read_info = first.how;
+    let start_revision = first.revision;
+    if read_info.may_miss_writes() {
         return Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "this server has no leader, so the export could be missing committed writes. To save its data anyway, \
              run `kv --consistency stale export`",
         ));
     }
-    let mut begun = Vec::new();
-    let export = Export::begin(how.index, &mut begun);
-    let state = Some((export, first, begun, Stage { others: false, texts: true }));
+    let mut prologue = Vec::new();
+    let export = Export::begin(read_info.index, &mut prologue);
+    let state = Some((export, first, prologue, Stage { others: false, texts: true }));
     let pages = futures::stream::try_unfold(state, move |state| {
-        let (app, prefix) = (app.clone(), prefix.clone());
+        let app = app.clone();
+        let prefix = prefix.clone();
         async move {
-            let Some((mut export, now, mut json, mut stage)) = state else { return Ok(None) };
-            stage.write(&now.pairs, began, &mut export, &mut json);
-            let after = now.pairs.last().filter(|_| now.more).map(|pair| pair.key.clone());
+            let Some((mut export, current_page, mut json, mut stage)) = state else { return Ok(None) };
+            stage.write(&current_page.pairs, start_revision, &mut export, &mut json);
+            let after = current_page.pairs.last().filter(|_| current_page.more).map(|pair| pair.key.clone());
             if after.is_none() && !(stage.texts && stage.others) {
                 export.end(&mut json);
                 return Ok(Some((Bytes::from(json), None)));
             }
             stage.texts &= after.is_some();
             let next = page(&app, &prefix, after, consistency).await;
-            let next = next.map_err(|why| io::Error::other(format!("{why:?}")))?;
+            let next = next.map_err(|error| io::Error::other(format!("{error:?}")))?;
             Ok::<_, io::Error>(Some((Bytes::from(json), Some((export, next, Vec::new(), stage)))))
         }
     });
     let mut response = Response::new(Body::from_stream(pages));
     set_content_headers(&mut response, "application/json");
-    add_read_headers(&mut response, &how);
+    add_read_headers(&mut response, &read_info);
     Ok(response)
 }
 
@@ -78,12 +81,12 @@ struct Stage {
 }
 
 impl Stage {
-    fn write(&mut self, pairs: &[Pair], began: Revision, export: &mut Export, json: &mut Vec<u8>) {
+    fn write(&mut self, pairs: &[Pair], start_revision: Revision, export: &mut Export, json: &mut Vec<u8>) {
         for pair in pairs {
             match pair.text().filter(|(_, value)| !value.is_empty()) {
                 Some((key, value)) if self.texts => export.add(key, value, json),
                 // Already exported, unless it became text after the export began.
-                Some(_) if pair.modified <= began => {}
+                Some(_) if pair.modified <= start_revision => {}
                 _ if self.texts => self.others = true,
                 _ => export.add_other(&pair.key, &pair.value, pair.modified, json),
             }
@@ -95,9 +98,9 @@ async fn page(
     app: &App,
     prefix: &kv_store::Bytes,
     after: Option<kv_store::Bytes>,
-    how: Consistency,
+    consistency: Consistency,
 ) -> Result<Pairs, ApiError> {
-    Ok(app.await_response(app.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, how)).await??)
+    Ok(app.await_response(app.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, consistency)).await??)
 }
 
 pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiError> {
@@ -115,12 +118,14 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
     }
     let (parts, body) = request.into_parts();
     Query::parse(&parts.uri, &[])?;
-    let Ok(_place) = app.imports.clone().try_acquire_owned() else { return Err(NodeError::Busy.into()) };
-    let csv = parts.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
-    let format = if csv { Format::Csv { delimiter: None } } else { Format::Json };
-    let mut done = ImportProgress::default();
-    write_all(&app, body, format, &mut done).await.map_err(|why| why.with_imported(done.imported))?;
-    let ImportProgress { imported, index, left_out: SkippedKeys { count, keys } } = done;
+    let Ok(_permit) = app.imports.clone().try_acquire_owned() else { return Err(NodeError::Busy.into()) };
+    let is_csv = parts.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
+    let format = if is_csv { Format::Csv { delimiter: None } } else { Format::Json };
+    let mut progress = ImportProgress::default();
+    write_all(&app, body, format, &mut progress)
+        .await
+        .map_err(|error| error.with_imported(progress.imported))?;
+    let ImportProgress { imported, index, left_out: SkippedKeys { count, keys } } = progress;
     let left_out = Some(count).filter(|count| *count > 0);
     let imported = ImportResponse { success: true, imported, index, left_out, left_out_keys: keys };
     let mut response = json(StatusCode::OK, &imported);
@@ -141,71 +146,75 @@ async fn write_all(
     app: &App,
     body: Body,
     format: Format,
-    so_far: &mut ImportProgress,
+    progress: &mut ImportProgress,
 ) -> Result<(), ApiError> {
-    let (to_reader, pieces) = mpsc::channel(4);
-    let (to_writer, mut batches) = mpsc::channel(2);
+    let (chunk_sender, chunks) = mpsc::channel(4);
+    let (batch_sender, mut batches) = mpsc::channel(2);
     let body = body.into_data_stream();
     tokio::task::spawn_blocking(move || {
-        kv_cluster::transfer::send_all(ChunkReader { pieces, now: Bytes::new() }, Some(format), &to_writer);
+        kv_cluster::transfer::send_all(
+            ChunkReader { chunks, current: Bytes::new() },
+            Some(format),
+            &batch_sender,
+        );
     });
     // When writing ends, the channel closes. This stops the parser, and with it the task that feeds the parser.
     let writing = async move {
         while let Some(batch) = batches.recv().await {
-            let (batch, mut others) =
-                batch.map_err(|why| ApiError::bad_request(format!("cannot import the data: {why}")))?;
+            let (batch, mut binary) =
+                batch.map_err(|error| ApiError::bad_request(format!("cannot import the data: {error}")))?;
             let call = |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
             let (batch, rest): (Batch, Batch) =
                 batch.into_iter().partition(|(key, value)| call(key, value).is_some());
-            others.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
-            write_binary(app, others, so_far).await?;
+            binary.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
+            write_binary(app, binary, progress).await?;
             let writes = batch.into_iter().map(|(key, value)| async {
                 app.await_response(app.node.operate(context(), KvCall::Put { key, value }))
                     .await?
                     .map_err(ApiError::from)
             });
-            let done = try_join_all(writes).await?;
-            so_far.imported += done.len() as u64;
-            so_far.index = done.iter().map(|done| done.index).max().unwrap_or(so_far.index);
+            let results = try_join_all(writes).await?;
+            progress.imported += results.len() as u64;
+            progress.index = results.iter().map(|results| results.index).max().unwrap_or(progress.index);
         }
         Ok(())
     };
-    futures::join!(feed(body, to_reader, app.limits.body), writing).1
+    futures::join!(feed(body, chunk_sender, app.limits.body), writing).1
 }
 
 /// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty value and rejects all
 /// others.
-async fn write_binary(app: &App, others: BinaryBatch, so_far: &mut ImportProgress) -> Result<(), ApiError> {
-    if others.is_empty() {
+async fn write_binary(app: &App, binary: BinaryBatch, progress: &mut ImportProgress) -> Result<(), ApiError> {
+    if binary.is_empty() {
         return Ok(());
     }
     if !runs_store(app).await? {
         let mut empty = Batch::new();
-        for (key, value) in others {
+        for (key, value) in binary {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
             empty.insert(key.ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?, String::new());
         }
-        so_far.left_out.take_from(&mut empty);
+        progress.left_out.take_from(&mut empty);
         return Ok(());
     }
-    let puts = others
+    let puts = binary
         .into_iter()
         .map(async |(key, value)| execute(app, Command::Do(put(key.into(), value.into()))).await);
-    so_far.imported += try_join_all(puts).await?.len() as u64;
-    so_far.index = app.await_response(app.node.status(context())).await?.applied_index;
+    progress.imported += try_join_all(puts).await?.len() as u64;
+    progress.index = app.await_response(app.node.status(context())).await?.applied_index;
     Ok(())
 }
 
 /// Feeds a body to the parser, chunk by chunk, until it ends or the parser stops.
-async fn feed(mut body: BodyDataStream, to: mpsc::Sender<io::Result<Bytes>>, pause: Duration) {
+async fn feed(mut body: BodyDataStream, sender: mpsc::Sender<io::Result<Bytes>>, timeout: Duration) {
     loop {
-        let piece = match tokio::time::timeout(pause, body.next()).await {
+        let chunk = match tokio::time::timeout(timeout, body.next()).await {
             Ok(None) => return,
-            Ok(Some(piece)) => piece.map_err(|_| io::Error::other("the request body is incomplete")),
+            Ok(Some(chunk)) => chunk.map_err(|_| io::Error::other("the request body is incomplete")),
             Err(_) => Err(io::Error::other("timed out while reading the request body")),
         };
-        let over = piece.is_err();
-        if to.send(piece).await.is_err() || over {
+        let failed = chunk.is_err();
+        if sender.send(chunk).await.is_err() || failed {
             return;
         }
     }
@@ -213,20 +222,20 @@ async fn feed(mut body: BodyDataStream, to: mpsc::Sender<io::Result<Bytes>>, pau
 
 /// A reader for a body whose chunks arrive from another thread.
 struct ChunkReader {
-    pieces: mpsc::Receiver<io::Result<Bytes>>,
-    now: Bytes,
+    chunks: mpsc::Receiver<io::Result<Bytes>>,
+    current: Bytes,
 }
 
 impl Read for ChunkReader {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.now.is_empty() {
-            match self.pieces.blocking_recv() {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.current.is_empty() {
+            match self.chunks.blocking_recv() {
                 None => return Ok(0),
-                Some(piece) => self.now = piece?,
+                Some(chunk) => self.current = chunk?,
             }
         }
-        let count = into.len().min(self.now.len());
-        into[..count].copy_from_slice(&self.now.split_to(count));
+        let count = buffer.len().min(self.current.len());
+        buffer[..count].copy_from_slice(&self.current.split_to(count));
         Ok(count)
     }
 }

@@ -40,11 +40,12 @@ struct Body {
     if_base64: Option<String>,
 }
 
-fn present<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Option<String>>, D::Error> {
-    Option::deserialize(from).map(Some)
+fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
 }
 
-const SHAPES: &str = r#"expected {"value":"new"}, with "if":"old" to compare first, or {"append":"more"}"#;
+const EXPECTED_BODY: &str =
+    r#"expected {"value":"new"}, with "if":"old" to compare first, or {"append":"more"}"#;
 
 /// Returns the bytes of a field that may be given as base64; `None` if it is missing.
 fn text_or_base64(
@@ -52,8 +53,8 @@ fn text_or_base64(
     text: Option<String>,
     base64: Option<String>,
 ) -> Result<Option<Bytes>, ApiError> {
-    let is_there = text.is_some() || base64.is_some();
-    is_there.then(|| bytes(name, text, base64)).transpose().map_err(ApiError::bad_request)
+    let is_present = text.is_some() || base64.is_some();
+    is_present.then(|| bytes(name, text, base64)).transpose().map_err(ApiError::invalid)
 }
 
 /// Returns the expected value. `Some(None)`: the key must not exist.
@@ -68,36 +69,36 @@ fn condition(
 }
 
 /// Parses the body of a write.
-pub(crate) fn write(body: &[u8], content_type: Option<&str>) -> Result<Write, ApiError> {
+pub(crate) fn parse_write(body: &[u8], content_type: Option<&str>) -> Result<Write, ApiError> {
     let content_type = content_type.unwrap_or_default();
     let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    let declared = kind == "application/json" || kind.ends_with("+json");
-    let undeclared = !declared && !kind.starts_with("text/") && kind != "application/octet-stream";
+    let is_declared_json = kind == "application/json" || kind.ends_with("+json");
+    let is_undeclared = !is_declared_json && !kind.starts_with("text/") && kind != "application/octet-stream";
     let json = strip_bom(body);
-    let begins = json.trim_ascii_start().first() == Some(&b'{');
-    if declared || (undeclared && begins) {
-        parse_json_body(json, declared)
+    let starts_like_json = json.trim_ascii_start().first() == Some(&b'{');
+    if is_declared_json || (is_undeclared && starts_like_json) {
+        parse_json_body(json, is_declared_json)
     } else {
         Ok(Write::Put(body.into()))
     }
 }
 
-fn parse_json_body(json: &[u8], declared: bool) -> Result<Write, ApiError> {
-    let body: Body = serde_json::from_slice(json).map_err(|why| {
-        let instead = if declared {
+fn parse_json_body(json: &[u8], is_declared_json: bool) -> Result<Write, ApiError> {
+    let body: Body = serde_json::from_slice(json).map_err(|error| {
+        let hint = if is_declared_json {
             ""
         } else {
             "; to store this text as the value, send it with Content-Type: text/plain"
         };
-        ApiError::bad_request(format!("{SHAPES}: {why}{instead}"))
+        ApiError::bad_request(format!("{EXPECTED_BODY}: {error}{hint}"))
     })?;
     let value = text_or_base64("value", body.value, body.value_base64)?;
     let append = text_or_base64("append", body.append, body.append_base64)?;
     match (value, append, condition(body.only_if, body.if_base64)?) {
         (Some(to), None, Some(from)) => Ok(Write::Swap(from, Some(to))),
         (Some(value), None, None) => Ok(Write::Put(value)),
-        (None, Some(more), None) => Ok(Write::Append(more)),
-        _ => Err(ApiError::bad_request(SHAPES)),
+        (None, Some(suffix), None) => Ok(Write::Append(suffix)),
+        _ => Err(ApiError::bad_request(EXPECTED_BODY)),
     }
 }
 
@@ -107,7 +108,7 @@ fn strip_bom(body: &[u8]) -> &[u8] {
 }
 
 /// Parses the body of a deletion.
-pub(crate) fn deletion(body: &[u8]) -> Result<Write, ApiError> {
+pub(crate) fn parse_deletion(body: &[u8]) -> Result<Write, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Body {
@@ -118,14 +119,14 @@ pub(crate) fn deletion(body: &[u8]) -> Result<Write, ApiError> {
     if body.is_empty() {
         return Ok(Write::Delete);
     }
-    let wrong = |why: &dyn std::fmt::Display| {
+    let invalid = |error: &dyn std::fmt::Display| {
         ApiError::bad_request(format!(
-            r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {why}"#
+            r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {error}"#
         ))
     };
-    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(|why| wrong(&why))?;
+    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(|error| invalid(&error))?;
     let from = condition(body.only_if, body.if_base64)?;
-    from.map(|from| Write::Swap(from, None)).ok_or_else(|| wrong(&"`if` is missing"))
+    from.map(|from| Write::Swap(from, None)).ok_or_else(|| invalid(&"`if` is missing"))
 }
 
 impl Write {
@@ -153,28 +154,32 @@ impl Write {
     /// missing key. `None` if there is no equivalent.
     pub(crate) fn to_legacy_call(&self, key: &[u8]) -> Option<KvCall> {
         let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
-        let filled = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
+        let non_empty = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
         let from = |from: &Option<Bytes>| from.as_ref().map_or(Some(String::new()), |from| text(from));
         let key = text(key)?;
         let call = match self {
-            Write::Put(value) => KvCall::Put { key, value: filled(value)? },
-            Write::Append(value) => KvCall::Append { key, value: filled(value)? },
+            Write::Put(value) => KvCall::Put { key, value: non_empty(value)? },
+            Write::Append(value) => KvCall::Append { key, value: non_empty(value)? },
             Write::Swap(old, None) => KvCall::Cas { key, from: from(old)?, to: String::new() },
-            Write::Swap(old, Some(to)) => KvCall::Cas { key, from: from(old)?, to: filled(to)? },
+            Write::Swap(old, Some(to)) => KvCall::Cas { key, from: from(old)?, to: non_empty(to)? },
             Write::Delete => KvCall::Delete { key },
         };
-        let compared = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };
-        Some(call).filter(|call| call.key().len() + self.len() + compared <= MAX_OPERATION_BYTES)
+        let compared_bytes = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };
+        Some(call).filter(|call| call.key().len() + self.len() + compared_bytes <= MAX_OPERATION_BYTES)
     }
 
     /// Returns the new value for the store, `Some(None)` to delete the key, or `None` if the condition is not met.
-    pub(crate) fn new_value(&self, held: Option<&Bytes>) -> Option<Option<Bytes>> {
+    pub(crate) fn new_value(&self, current: Option<&Bytes>) -> Option<Option<Bytes>> {
         match self {
             Write::Put(value) => Some(Some(value.clone())),
-            Write::Append(more) => Some(Some([held.map_or(&[][..], |held| held), more].concat().into())),
-            Write::Swap(None, to) => held.is_none().then(|| to.clone()),
+            Write::Append(suffix) => {
+                Some(Some([current.map_or(&[][..], |current| current), suffix].concat().into()))
+            }
+            Write::Swap(None, to) => current.is_none().then(|| to.clone()),
             // Older clients also use an empty string to mean a missing key.
-            Write::Swap(Some(from), to) => (held.map_or(&[][..], |held| held) == &**from).then(|| to.clone()),
+            Write::Swap(Some(from), to) => {
+                (current.map_or(&[][..], |current| current) == &**from).then(|| to.clone())
+            }
             Write::Delete => Some(None),
         }
     }

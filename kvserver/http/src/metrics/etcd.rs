@@ -109,8 +109,8 @@ impl EtcdMetrics {
         self.peer_failures.get_or_create(&member("To", server)).inc();
     }
 
-    pub(super) fn record_round_trip(&self, server: Server, took: Duration) {
-        self.round_trips.get_or_create(&member("To", server)).observe(took.as_secs_f64());
+    pub(super) fn record_round_trip(&self, server: Server, duration: Duration) {
+        self.round_trips.get_or_create(&member("To", server)).observe(duration.as_secs_f64());
     }
 
     /// Returns these metrics and the ones in `registry` as text.

@@ -69,13 +69,13 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) fn new(command: Kind, answer: RequestOutcome) -> Request {
-        let answer = match answer {
+    pub(crate) fn new(command: Kind, outcome: RequestOutcome) -> Request {
+        let outcome = match outcome {
             RequestOutcome::Done => "done",
             RequestOutcome::Refused => "refused",
             RequestOutcome::Unknown => "unknown",
         };
-        Request { command, answer }
+        Request { command, answer: outcome }
     }
 }
 
@@ -151,7 +151,7 @@ pub(crate) struct Gauges {
 impl Gauges {
     pub(crate) fn new(registry: &mut Registry) -> Gauges {
         let gauges = Gauges::default();
-        let all = [
+        let definitions = [
             ("raft_term_current", "Current term", &gauges.term),
             ("raft_state", "Role of the server: 0 follower, 1 candidate, 2 leader", &gauges.state),
             ("raft_is_leader", "Whether this server is the leader", &gauges.is_leader),
@@ -168,7 +168,7 @@ impl Gauges {
             ("process_resident_memory_bytes", "Resident memory size in bytes", &gauges.memory),
             ("kv_up_seconds", "Server uptime in seconds", &gauges.up_seconds),
         ];
-        for (name, help, gauge) in all {
+        for (name, help, gauge) in definitions {
             registry.register(name, help, gauge.clone());
         }
         registry.register("raft_peers_total", "Number of servers in the cluster", gauges.peers.clone());
@@ -238,11 +238,11 @@ impl Gauges {
 }
 
 impl Gauges {
-    pub(crate) fn set_certificate_expiry(&self, ends: &Expiry) {
-        for (of, end) in [("server", ends.certificate), ("authority", ends.authority)] {
-            let since_1970 = end.duration_since(UNIX_EPOCH).unwrap_or_default();
-            let seconds = i64::try_from(since_1970.as_secs()).unwrap_or(i64::MAX);
-            self.certificates.get_or_create(&Certificate { of }).set(seconds);
+    pub(crate) fn set_certificate_expiry(&self, expiry: &Expiry) {
+        for (owner, time) in [("server", expiry.certificate), ("authority", expiry.authority)] {
+            let unix_time = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+            let seconds = i64::try_from(unix_time.as_secs()).unwrap_or(i64::MAX);
+            self.certificates.get_or_create(&Certificate { of: owner }).set(seconds);
         }
     }
 }

@@ -24,39 +24,41 @@ impl Format {
     /// Returns the format preferred by an `Accept` header. The default is text, for people who use curl.
     pub fn from_accept_header(accept: &str) -> Format {
         let weight = |kind: &str| {
-            let of_kind = accept.split(',').map(|one| one.split(';').map(str::trim));
-            let weights = of_kind.filter_map(|mut words| {
-                let is_meant = words.next()?.eq_ignore_ascii_case(kind);
+            let media_ranges = accept.split(',').map(|range| range.split(';').map(str::trim));
+            let weights = media_ranges.filter_map(|mut words| {
+                let matches_kind = words.next()?.eq_ignore_ascii_case(kind);
                 let weight = words.find_map(|word| word.strip_prefix("q=")?.parse::<f32>().ok());
-                is_meant.then(|| weight.unwrap_or(1.0))
+                matches_kind.then(|| weight.unwrap_or(1.0))
             });
             weights.fold(0.0, f32::max)
         };
-        let (newer, older) = (weight("application/openmetrics-text"), weight("text/plain"));
-        if newer > 0.0 && newer >= older { Format::OpenMetrics } else { Format::Text }
+        let open_metrics = weight("application/openmetrics-text");
+        let plain_text = weight("text/plain");
+        if open_metrics > 0.0 && open_metrics >= plain_text { Format::OpenMetrics } else { Format::Text }
     }
 }
 
 /// Converts OpenMetrics to the older format, where the `TYPE` line contains a counter's full name and there is no end
 /// marker.
 pub(crate) fn to_legacy_format(text: &str) -> String {
-    let (mut older, mut help) = (String::with_capacity(text.len()), None);
+    let mut legacy = String::with_capacity(text.len());
+    let mut help = None;
     for line in text.lines() {
         let mut words = line.splitn(4, ' ');
         match (words.next(), words.next(), words.next(), words.next()) {
-            (Some("#"), Some("HELP"), Some(_), about) => help = about,
+            (Some("#"), Some("HELP"), Some(_), description) => help = description,
             (Some("#"), Some("TYPE"), Some(name), Some(kind)) => {
-                let end = if kind == "counter" { "_total" } else { "" };
+                let suffix = if kind == "counter" { "_total" } else { "" };
                 let kind = if kind == "unknown" { "untyped" } else { kind };
                 let help = help.take().unwrap_or_default();
-                older += &format!("# HELP {name}{end} {help}\n# TYPE {name}{end} {kind}\n");
+                legacy += &format!("# HELP {name}{suffix} {help}\n# TYPE {name}{suffix} {kind}\n");
             }
             (Some("#"), ..) => {}
             _ => {
-                older += line;
-                older.push('\n');
+                legacy += line;
+                legacy.push('\n');
             }
         }
     }
-    older
+    legacy
 }

@@ -156,42 +156,42 @@ impl Metrics {
     }
 
     /// Records the response to a client's request.
-    pub fn record_request(&self, kind: Kind, answer: RequestOutcome, took: Duration) {
-        self.requests.get_or_create(&Request::new(kind, answer)).inc();
-        self.request[usize::from(kind != Kind::Get)].observe(took.as_secs_f64());
+    pub fn record_request(&self, kind: Kind, outcome: RequestOutcome, duration: Duration) {
+        self.requests.get_or_create(&Request::new(kind, outcome)).inc();
+        self.request[usize::from(kind != Kind::Get)].observe(duration.as_secs_f64());
     }
 
     /// Records that a command was applied.
-    pub fn record_apply(&self, command: Kind, took: Duration) {
+    pub fn record_apply(&self, command: Kind, duration: Duration) {
         self.applied.get_or_create(&Command { command }).inc();
-        self.apply.observe(took.as_secs_f64());
+        self.apply.observe(duration.as_secs_f64());
     }
 
     /// Records the time from appending an entry to applying it on the leader.
-    pub fn record_commit(&self, after: Duration) {
-        self.commit.observe(after.as_secs_f64());
+    pub fn record_commit(&self, duration: Duration) {
+        self.commit.observe(duration.as_secs_f64());
     }
 
     /// Records that a batch of log entries was synced to disk.
-    pub fn record_fsync(&self, took: Duration) {
-        self.fsync.observe(took.as_secs_f64());
+    pub fn record_fsync(&self, duration: Duration) {
+        self.fsync.observe(duration.as_secs_f64());
     }
 
     /// Records that a snapshot was taken.
-    pub fn record_snapshot(&self, took: Duration) {
+    pub fn record_snapshot(&self, duration: Duration) {
         self.snapshots.inc();
-        self.snapshot.observe(took.as_secs_f64());
+        self.snapshot.observe(duration.as_secs_f64());
     }
 
     /// Records the round-trip time of a message to another server.
-    pub fn record_round_trip(&self, peer: Server, took: Duration) {
-        self.round_trips.get_or_create(&Peer::new(peer)).observe(took.as_secs_f64());
-        self.etcd.record_round_trip(peer, took);
+    pub fn record_round_trip(&self, peer: Server, duration: Duration) {
+        self.round_trips.get_or_create(&Peer::new(peer)).observe(duration.as_secs_f64());
+        self.etcd.record_round_trip(peer, duration);
     }
 
     /// Sets the expiry times of the server's certificates.
-    pub fn set_certificate_expiry(&self, ends: &Expiry) {
-        self.gauges.set_certificate_expiry(ends);
+    pub fn set_certificate_expiry(&self, expiry: &Expiry) {
+        self.gauges.set_certificate_expiry(expiry);
     }
 
     /// Returns all metrics in this format.

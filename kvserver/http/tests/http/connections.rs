@@ -20,10 +20,10 @@ fn store(connections: usize) -> Store {
     })
 }
 
-fn connect(store: &Store, sends: &str) -> TcpStream {
+fn connect(store: &Store, request: &str) -> TcpStream {
     let mut stream = TcpStream::connect(store.address()).expect("the server is listening");
     stream.set_read_timeout(Some(TIMEOUT)).expect("the socket is valid");
-    stream.write_all(sends.as_bytes()).expect("the server reads");
+    stream.write_all(request.as_bytes()).expect("the server reads");
     stream
 }
 
@@ -33,7 +33,7 @@ fn is_closed(mut stream: &TcpStream) -> bool {
     let read = stream.read(&mut [0; 4096]);
     match read {
         Ok(count) => count == 0,
-        Err(why) => !matches!(why.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut),
+        Err(error) => !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut),
     }
 }
 
@@ -60,15 +60,15 @@ fn connect_busy(store: &Store) -> TcpStream {
 
 #[test]
 fn health_checks_work_at_the_connection_limit() {
-    for (most, open) in [(1, 90), (100, 150), (100, 400)] {
-        for sends in [SILENT, HALF_A_HEADER, HALF_A_BODY, COMPLETE_REQUEST] {
-            let store = store(most);
-            let clients: Vec<_> = (0..open).map(|_| connect(&store, sends)).collect();
+    for (limit, client_count) in [(1, 90), (100, 150), (100, 400)] {
+        for request in [SILENT, HALF_A_HEADER, HALF_A_BODY, COMPLETE_REQUEST] {
+            let store = store(limit);
+            let clients: Vec<_> = (0..client_count).map(|_| connect(&store, request)).collect();
             for path in ["/livez", "/readyz", "/metrics"] {
                 assert_eq!(
                     store.get(path).status,
                     200,
-                    "{path} with {open} connections open of {most}: {sends:?}"
+                    "{path} with {client_count} connections open of {limit}: {request:?}"
                 );
             }
             drop(clients);
@@ -81,8 +81,8 @@ fn health_checks_work_at_the_connection_limit() {
 fn health_checks_work_with_clients_that_do_not_read() {
     let store = store(10);
     assert_eq!(store.send("PUT", "/kv/k", &[], &"x".repeat(1_000_000)).status, 200);
-    let ask = "GET /kv/k HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(20);
-    let clients: Vec<_> = (0..100).map(|_| connect(&store, &ask)).collect();
+    let requests = "GET /kv/k HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(20);
+    let clients: Vec<_> = (0..100).map(|_| connect(&store, &requests)).collect();
     wait_until("all slots are taken", || clients.iter().filter(|client| is_served(client)).count() >= 10);
     assert_eq!(store.get("/livez").status, 200);
     assert_eq!(store.get("/readyz").status, 200);
@@ -96,35 +96,36 @@ fn idle_connections_are_closed_first() {
     let idle = || {
         let mut stream = connect(&store, COMPLETE_REQUEST);
         // Read the whole response, so that the connection is idle from here on.
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"ok\n") {
-            let mut some = [0; 512];
-            let count = stream.read(&mut some).expect("the server responds");
-            answer.extend_from_slice(&some[..count]);
+        let mut response = Vec::new();
+        while !response.ends_with(b"ok\n") {
+            let mut buffer = [0; 512];
+            let count = stream.read(&mut buffer).expect("the server responds");
+            response.extend_from_slice(&buffer[..count]);
         }
         stream
     };
-    let (first, second) = (idle(), idle());
+    let first = idle();
+    let second = idle();
     assert!(!is_closed(&first) && !is_closed(&second));
     let third = idle();
     wait_until("the oldest idle connection is closed", || is_closed(&first));
     assert!(!is_closed(&second) && !is_closed(&third));
     busy.write_all(&[b'x'; 96]).expect("the server still reads");
-    let mut answer = [0; 12];
-    busy.read_exact(&mut answer).expect("the server responds");
-    assert_eq!(&answer, b"HTTP/1.1 200");
+    let mut response = [0; 12];
+    busy.read_exact(&mut response).expect("the server responds");
+    assert_eq!(&response, b"HTTP/1.1 200");
 }
 
 #[test]
 fn requests_beyond_the_limit_wait() {
     let store = store(2);
     let mut busy: Vec<_> = (0..2).map(|_| connect_busy(&store)).collect();
-    let read = "GET /kv/other HTTP/1.0\r\nhost: localhost\r\n\r\n";
-    let mut waits = connect(&store, read);
-    assert!(!is_closed(&waits), "the waiting connection was closed");
+    let request = "GET /kv/other HTTP/1.0\r\nhost: localhost\r\n\r\n";
+    let mut queued = connect(&store, request);
+    assert!(!is_closed(&queued), "the waiting connection was closed");
     busy[0].write_all(&[b'x'; 96]).expect("the server still reads");
-    waits.set_read_timeout(Some(TIMEOUT)).expect("the socket is valid");
-    let mut answer = String::new();
-    waits.read_to_string(&mut answer).expect("the server responds");
-    assert!(answer.starts_with("HTTP/1.0 404") || answer.starts_with("HTTP/1.1 404"), "{answer}");
+    queued.set_read_timeout(Some(TIMEOUT)).expect("the socket is valid");
+    let mut response = String::new();
+    queued.read_to_string(&mut response).expect("the server responds");
+    assert!(response.starts_with("HTTP/1.0 404") || response.starts_with("HTTP/1.1 404"), "{response}");
 }

@@ -11,7 +11,8 @@ use kv_http::{HttpServer, ListenAddress, ServerOptions};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
-use store::{Reply, Store};
+use store::Store;
+use testkit::http::Response;
 
 #[test]
 fn values_are_written_read_and_deleted() {
@@ -19,11 +20,14 @@ fn values_are_written_read_and_deleted() {
     // Equivalent to `curl -X PUT -d '{"value":"hello"}'`.
     let put = store.form("PUT", "/kv/greeting", r#"{"value":"hello"}"#);
     assert_eq!((put.status, put.json()), (200, json!({"success": true, "index": 1})));
-    let got = store.get("/kv/greeting");
-    assert_eq!(got.status, 200);
-    assert_eq!(got.json(), json!({"value": "hello", "index": 1, "consistency": "strong", "max_age_ms": 0}));
-    assert_eq!(got.header("x-kv-index"), Some("1"));
-    assert_eq!(got.header("x-kv-consistency"), Some("strong"));
+    let response = store.get("/kv/greeting");
+    assert_eq!(response.status, 200);
+    assert_eq!(
+        response.json(),
+        json!({"value": "hello", "index": 1, "consistency": "strong", "max_age_ms": 0})
+    );
+    assert_eq!(response.header("x-kv-index"), Some("1"));
+    assert_eq!(response.header("x-kv-consistency"), Some("strong"));
     assert_eq!(store.get("/kv/greeting?raw").body, "hello");
     let deleted = store.send("DELETE", "/kv/greeting", &[], "");
     assert_eq!(deleted.json(), json!({"success": true, "index": 2}));
@@ -36,17 +40,17 @@ fn values_are_written_read_and_deleted() {
 #[test]
 fn a_body_is_json_or_a_raw_value() {
     let store = Store::open();
-    let stored = |body: &str, kind: &str| {
+    let round_trip = |body: &str, kind: &str| {
         let put = store.send("POST", "/kv/k", &[("content-type", kind)], body);
         assert_eq!(put.status, 200, "{}", put.body);
         store.get("/kv/k").json()["value"].as_str().expect("a value").to_owned()
     };
-    assert_eq!(stored("hello = world\n", "application/x-www-form-urlencoded"), "hello = world\n");
-    assert_eq!(stored(r#"{"a":1}"#, "text/plain"), r#"{"a":1}"#);
-    assert_eq!(stored("\u{feff}{\"value\":\"é\"}", "application/json"), "é");
-    assert_eq!(stored(r#"{"append":"!"}"#, "application/json; charset=utf-8"), "é!");
-    assert_eq!(stored(r#"{"value":"new","if":"é!"}"#, ""), "new");
-    assert_eq!(stored("<script>", "text/html"), "<script>");
+    assert_eq!(round_trip("hello = world\n", "application/x-www-form-urlencoded"), "hello = world\n");
+    assert_eq!(round_trip(r#"{"a":1}"#, "text/plain"), r#"{"a":1}"#);
+    assert_eq!(round_trip("\u{feff}{\"value\":\"é\"}", "application/json"), "é");
+    assert_eq!(round_trip(r#"{"append":"!"}"#, "application/json; charset=utf-8"), "é!");
+    assert_eq!(round_trip(r#"{"value":"new","if":"é!"}"#, ""), "new");
+    assert_eq!(round_trip("<script>", "text/html"), "<script>");
     assert_eq!(store.get("/kv/k?raw").header("content-type"), Some("text/plain; charset=utf-8"));
 }
 
@@ -54,9 +58,9 @@ fn a_body_is_json_or_a_raw_value() {
 fn conditional_writes_compare_the_current_value() {
     let store = Store::open();
     assert_eq!(store.form("PUT", "/kv/lock", r#"{"value":"me","if":null}"#).status, 200);
-    let late = store.form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
-    assert_eq!(late.status, 409);
-    assert_eq!(late.json()["error"], "the key's current value does not match `if`; nothing was changed");
+    let conflict = store.form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
+    assert_eq!(conflict.status, 409);
+    assert_eq!(conflict.json()["error"], "the key's current value does not match `if`; nothing was changed");
     assert_eq!(store.get("/kv/lock").json()["value"], "me");
 }
 
@@ -102,26 +106,26 @@ fn keys_can_be_arbitrary_text() {
     {
         assert_eq!(store.form("PUT", &format!("/kv/{path}"), key).status, 200, "{path}");
     }
-    let listed = store.get("/kv?prefix=a&limit=2").json();
-    assert_eq!(listed["keys"], json!({"a+b": "a+b", "a/b c": "a/b c"}));
-    assert_eq!(listed["more"], true);
+    let page = store.get("/kv?prefix=a&limit=2").json();
+    assert_eq!(page["keys"], json!({"a+b": "a+b", "a/b c": "a/b c"}));
+    assert_eq!(page["more"], true);
     assert_eq!(store.get("/kv/?prefix=a&after=a/b%20c").json()["keys"], json!({"a/b//c": "a/b//c"}));
 }
 
 #[test]
 fn keys_and_values_can_be_arbitrary_bytes() {
     let store = Store::open();
-    let sent = [&b"\xff\xfeABtext"[..], b"", b"\0"];
-    for (key, value) in ["b%FF", "b/empty", "%00"].into_iter().zip(sent) {
+    let values = [&b"\xff\xfeABtext"[..], b"", b"\0"];
+    for (key, value) in ["b%FF", "b/empty", "%00"].into_iter().zip(values) {
         assert_eq!(store.bytes("PUT", &format!("/kv/{key}"), &[], value).status, 200, "{key}");
-        let got = store.get(&format!("/kv/{key}?raw"));
-        assert_eq!((got.status, &*got.bytes), (200, value), "{key}");
+        let response = store.get(&format!("/kv/{key}?raw"));
+        assert_eq!((response.status, &*response.bytes), (200, value), "{key}");
     }
     assert_eq!(store.get("/kv/b%FF?raw").header("content-type"), Some("application/octet-stream"));
     assert_eq!(store.get("/kv/b%FF").json()["valueBase64"], "//5BQnRleHQ=");
-    let listed = store.get("/kv?prefix=b&limit=1").json();
-    assert_eq!((&listed["keys"], &listed["more"]), (&json!({"b/empty": ""}), &json!(true)));
-    let next = store.get(listed["next"].as_str().expect("there is another page")).json();
+    let page = store.get("/kv?prefix=b&limit=1").json();
+    assert_eq!((&page["keys"], &page["more"]), (&json!({"b/empty": ""}), &json!(true)));
+    let next = store.get(page["next"].as_str().expect("there is another page")).json();
     assert_eq!((&next["keys"], &next["more"], &next["next"]), (&json!({}), &json!(false), &Value::Null));
     assert_eq!(next["others"][0]["keyBase64"], "Yv8=");
 
@@ -159,7 +163,7 @@ fn values_above_one_megabyte_are_supported() {
 #[test]
 fn errors_are_json_with_a_message() {
     let store = Store::open();
-    let error = |reply: Reply, status: u16| {
+    let error = |reply: Response, status: u16| {
         assert_eq!(reply.status, status, "{}", reply.body);
         assert_eq!(reply.json()["success"], false);
         reply.json()["error"].as_str().expect("a sentence").to_owned()
@@ -195,10 +199,11 @@ fn errors_are_json_with_a_message() {
 #[test]
 fn requests_from_other_websites_are_rejected() {
     let store = Store::open();
-    let from = |name: &str, value: &str| store.send("PUT", "/kv/k", &[(name, value)], "x").status;
-    assert_eq!(from("host", "localhost:8080"), 200);
-    assert_eq!(from("host", "[::1]:8080"), 200);
-    assert_eq!(from("host", "s1.server.raftlab:8080"), 200);
+    let status_with_header =
+        |name: &str, value: &str| store.send("PUT", "/kv/k", &[(name, value)], "x").status;
+    assert_eq!(status_with_header("host", "localhost:8080"), 200);
+    assert_eq!(status_with_header("host", "[::1]:8080"), 200);
+    assert_eq!(status_with_header("host", "s1.server.raftlab:8080"), 200);
     let rebound = store.send("PUT", "/kv/k", &[("host", "rebound.example:8080")], "x");
     assert!(rebound.status == 421 && rebound.body.contains("api.hosts"), "{}", rebound.body);
     let with_origin = |origin: &str| {
@@ -232,15 +237,17 @@ fn configured_host_names_are_accepted() {
 fn server_listens_on_new_addresses_of_its_name() {
     let socket = TcpListener::bind("127.0.0.2:0").expect("a free port");
     let port = socket.local_addr().expect("the socket is bound").port();
-    let place = ListenAddress { address: format!("localhost:{port}"), only_here: true };
-    let server =
-        HttpServer::open_early(socket, ServerOptions { place: Some(place), ..ServerOptions::default() })
-            .expect("a thread");
+    let listen_address = ListenAddress { address: format!("localhost:{port}"), loopback_only: true };
+    let server = HttpServer::open_early(
+        socket,
+        ServerOptions { listen_address: Some(listen_address), ..ServerOptions::default() },
+    )
+    .expect("a thread");
     testkit::wait_until("the server listens there", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     assert!(TcpStream::connect(("127.0.0.2", port)).is_ok(), "the first address is no longer served");
     server.stop();
-    let outside = ListenAddress { address: "192.0.2.1:80".to_owned(), only_here: true };
-    assert_eq!(outside.resolve().map_err(|why| why.kind()), Err(ErrorKind::PermissionDenied));
+    let external = ListenAddress { address: "192.0.2.1:80".to_owned(), loopback_only: true };
+    assert_eq!(external.resolve().map_err(|error| error.kind()), Err(ErrorKind::PermissionDenied));
 }
 
 #[test]
@@ -286,9 +293,13 @@ fn a_server_without_a_leader_is_alive_but_not_ready() {
     assert_eq!(store.get("/cluster/leader").json()["http"], "127.0.0.1:8081");
     let metrics = store.get("/metrics").body;
     assert!(metrics.contains("\nraft_is_leader 0\n") && !metrics.contains("# EOF"), "{metrics}");
-    let open = store.send("GET", "/metrics", &[("accept", "application/openmetrics-text")], "");
-    assert!(open.header("content-type").is_some_and(|kind| kind.starts_with("application/openmetrics-text")));
-    assert!(open.body.ends_with("# EOF\n"), "{}", open.body);
+    let open_metrics = store.send("GET", "/metrics", &[("accept", "application/openmetrics-text")], "");
+    assert!(
+        open_metrics
+            .header("content-type")
+            .is_some_and(|kind| kind.starts_with("application/openmetrics-text"))
+    );
+    assert!(open_metrics.body.ends_with("# EOF\n"), "{}", open_metrics.body);
     store.lose_leader();
     assert_eq!((store.get("/livez").status, store.get("/health").status), (200, 200));
     let ready = store.get("/readyz?verbose");
@@ -313,20 +324,24 @@ fn servers_join_leave_and_transfer_leadership() {
     let store = Store::open();
     let newcomer = r#"{"node_id":"node4","address":"10.0.1.11:7000"}"#;
     assert_eq!(store.form("POST", "/cluster/join", newcomer).json()["done"], true);
-    let slow =
+    let pending =
         store.form("POST", "/admin/nodes", r#"{"id":"5","address":"10.0.1.12:7000","instead_of":"s3"}"#);
-    assert_eq!((slow.status, slow.json()["done"].as_bool()), (202, Some(false)));
+    assert_eq!((pending.status, pending.json()["done"].as_bool()), (202, Some(false)));
     assert_eq!(store.form("DELETE", "/cluster/leave/s4", "").status, 200);
     assert_eq!(store.form("DELETE", "/cluster/leave/node-4", "").status, 200);
-    let none = store.form("DELETE", "/cluster/leave/kv-0", "");
-    assert!(none.status == 400 && none.body.contains("/cluster/peers"), "{}", none.body);
+    let invalid_name = store.form("DELETE", "/cluster/leave/kv-0", "");
+    assert!(
+        invalid_name.status == 400 && invalid_name.body.contains("/cluster/peers"),
+        "{}",
+        invalid_name.body
+    );
     let unknown = store.form("DELETE", "/cluster/leave/s9", "");
     assert_eq!((unknown.status, &unknown.json()["success"]), (400, &false.into()));
     assert_eq!(store.form("POST", "/cluster/transfer", r#"{"to":"s3"}"#).json()["leader"], "s3");
     assert_eq!(store.form("POST", "/cluster/transfer", "").json()["leader"], "s2");
-    for wrong in
+    for body in
         ["", r#"{"address":"10.0.1.11:7000"}"#, r#"{"node_id":"four"}"#, r#"{"node_id":"s4","port":1}"#]
     {
-        assert_eq!(store.form("POST", "/cluster/join", wrong).status, 400, "{wrong}");
+        assert_eq!(store.form("POST", "/cluster/join", body).status, 400, "{body}");
     }
 }

@@ -86,15 +86,15 @@ fn accept_header_selects_the_format() {
 #[test]
 fn dashboard_and_alerts_use_existing_metrics() {
     let text = rendered();
-    let exist: BTreeSet<&str> = text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
+    let existing: BTreeSet<&str> = text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
     for file in [
         include_str!("../../../metrics/grafana/dashboard.json"),
         include_str!("../../../metrics/grafana/alerts.yaml"),
     ] {
-        let words = file.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-        let named =
-            words.filter(|word| ["raft_", "kv_", "process_"].iter().any(|begin| word.starts_with(begin)));
-        let missing: BTreeSet<&str> = named.filter(|name| !exist.contains(name)).collect();
+        let words = file.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');
+        let referenced =
+            words.filter(|word| ["raft_", "kv_", "process_"].iter().any(|prefix| word.starts_with(prefix)));
+        let missing: BTreeSet<&str> = referenced.filter(|name| !existing.contains(name)).collect();
         assert!(missing.is_empty(), "these metrics do not exist: {missing:?}");
     }
     serde_json::from_str::<serde_json::Value>(include_str!("../../../metrics/grafana/dashboard.json"))

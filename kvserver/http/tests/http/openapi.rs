@@ -4,15 +4,15 @@ use crate::store::{Store, first_lines};
 use serde_json::Value;
 
 /// Resolves a reference within the description.
-pub(crate) fn resolved<'a>(all: &'a Value, part: &'a Value) -> &'a Value {
+pub(crate) fn resolved<'a>(api: &'a Value, part: &'a Value) -> &'a Value {
     let Some(reference) = part["$ref"].as_str() else { return part };
-    all.pointer(reference.trim_start_matches('#')).unwrap_or_else(|| panic!("{reference} does not exist"))
+    api.pointer(reference.trim_start_matches('#')).unwrap_or_else(|| panic!("{reference} does not exist"))
 }
 
 /// Panics if a value does not match a schema.
-fn check(all: &Value, schema: &Value, value: &Value, place: &str) {
-    let schema = resolved(all, schema);
-    let is = match value {
+fn check(api: &Value, schema: &Value, value: &Value, location: &str) {
+    let schema = resolved(api, schema);
+    let actual_type = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
         Value::Number(_) => "integer",
@@ -21,24 +21,25 @@ fn check(all: &Value, schema: &Value, value: &Value, place: &str) {
         Value::Object(_) => "object",
     };
     let kinds = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
-    assert!(kinds.iter().any(|kind| kind == is), "{place} is {value}, not one of {kinds:?}");
+    assert!(kinds.iter().any(|kind| kind == actual_type), "{location} is {value}, not one of {kinds:?}");
     if let Some(allowed) = schema["enum"].as_array() {
-        assert!(allowed.contains(value), "unexpected value of {place}: {value}");
+        assert!(allowed.contains(value), "unexpected value of {location}: {value}");
     }
     for item in value.as_array().into_iter().flatten() {
-        check(all, &schema["items"], item, place);
+        check(api, &schema["items"], item, location);
     }
     let Some(fields) = value.as_object() else { return };
     for name in schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        assert!(fields.contains_key(name), "{place} has no {name}: {value}");
+        assert!(fields.contains_key(name), "{location} has no {name}: {value}");
     }
     for (name, field) in fields {
         match schema["properties"].get(name) {
-            Some(schema) => check(all, schema, field, &format!("{place}.{name}")),
+            Some(schema) => check(api, schema, field, &format!("{location}.{name}")),
             None => {
-                let others = &schema["additionalProperties"];
-                let is_open = others.is_object() || *others == true || schema.get("properties").is_none();
-                assert!(is_open, "{place}.{name} is not described");
+                let additional = &schema["additionalProperties"];
+                let is_open =
+                    additional.is_object() || *additional == true || schema.get("properties").is_none();
+                assert!(is_open, "{location}.{name} is not described");
             }
         }
     }
@@ -47,38 +48,40 @@ fn check(all: &Value, schema: &Value, value: &Value, place: &str) {
 #[test]
 fn openapi_examples_work() {
     let store = Store::open();
-    let all = store.get("/openapi.json").json();
-    let paths = all["paths"].as_object().expect("paths");
+    let api = store.get("/openapi.json").json();
+    let paths = api["paths"].as_object().expect("paths");
     let mut lease = String::new();
     // Write first, then read and delete.
     for method in ["put", "post", "get", "delete"] {
-        for (path, operation) in paths.iter().filter_map(|(path, of)| Some((path, of.get(method)?))) {
-            let mut to = path.replace("{lease}", &lease);
+        for (path, operation) in
+            paths.iter().filter_map(|(path, operations)| Some((path, operations.get(method)?)))
+        {
+            let mut url = path.replace("{lease}", &lease);
             for parameter in operation["parameters"].as_array().into_iter().flatten() {
-                let parameter = resolved(&all, parameter);
-                let named = format!("{{{}}}", parameter["name"].as_str().expect("a name"));
-                to = to.replace(&named, parameter["example"].as_str().unwrap_or_default());
+                let parameter = resolved(&api, parameter);
+                let placeholder = format!("{{{}}}", parameter["name"].as_str().expect("a name"));
+                url = url.replace(&placeholder, parameter["example"].as_str().unwrap_or_default());
             }
             let content = &operation["requestBody"]["content"]["application/json"];
             if let Some(example) = content.get("example") {
-                check(&all, &content["schema"], example, &to);
+                check(&api, &content["schema"], example, &url);
             }
             let body = content.get("example").map(Value::to_string).unwrap_or_default();
             let responses = &operation["responses"];
             if responses["200"]["content"].get("application/x-ndjson").is_some() {
                 let schema = &responses["200"]["content"]["application/x-ndjson"]["schema"];
-                for event in first_lines(store.address(), &format!("{to}?revision=1"), 1) {
-                    check(&all, schema, &event, &to);
+                for event in first_lines(store.address(), &format!("{url}?revision=1"), 1) {
+                    check(&api, schema, &event, &url);
                 }
                 continue;
             }
             let headers: &[_] = if body.is_empty() { &[] } else { &[("content-type", "application/json")] };
-            let reply = store.send(&method.to_uppercase(), &to, headers, &body);
-            assert!(reply.status < 300, "{method} {to}: {} {}", reply.status, reply.body);
-            let described = &responses[reply.status.to_string()];
-            assert!(described.is_object(), "{method} {to} returned {}", reply.status);
-            if let Some(content) = described["content"].get("application/json") {
-                check(&all, &content["schema"], &reply.json(), &format!("{method} {to}"));
+            let reply = store.send(&method.to_uppercase(), &url, headers, &body);
+            assert!(reply.status < 300, "{method} {url}: {} {}", reply.status, reply.body);
+            let description = &responses[reply.status.to_string()];
+            assert!(description.is_object(), "{method} {url} returned {}", reply.status);
+            if let Some(content) = description["content"].get("application/json") {
+                check(&api, &content["schema"], &reply.json(), &format!("{method} {url}"));
             }
             if (path.as_str(), method) == ("/leases", "post") {
                 lease = reply.json()["lease"].as_str().expect("a name").to_owned();
@@ -89,19 +92,21 @@ fn openapi_examples_work() {
 
 #[test]
 fn every_route_is_described() {
-    let all = Store::open().get("/openapi.json").json();
+    let api = Store::open().get("/openapi.json").json();
     // Legacy aliases for `/kv` and the `/cluster` routes, plus the overview page.
-    let others = ["/kv/", "/admin/status", "/admin/nodes", "/"];
+    let undescribed = ["/kv/", "/admin/status", "/admin/nodes", "/"];
     let mut count = 0;
     for route in include_str!("../../src/lib.rs").split(".route(\"").skip(1) {
         let (path, handlers) = route.split_once('"').expect("a path");
-        let (path, handlers) = (path.replace("{*", "{"), handlers.lines().next().unwrap_or_default());
-        for method in
-            ["get", "put", "post", "delete"].into_iter().filter(|one| handlers.contains(&format!("{one}(")))
+        let path = path.replace("{*", "{");
+        let handlers = handlers.lines().next().unwrap_or_default();
+        for method in ["get", "put", "post", "delete"]
+            .into_iter()
+            .filter(|method| handlers.contains(&format!("{method}(")))
         {
-            let described = all["paths"][&path].get(method).is_some();
-            assert!(described || others.contains(&&*path), "{method} {path} is not described");
-            count += usize::from(described);
+            let is_described = api["paths"][&path].get(method).is_some();
+            assert!(is_described || undescribed.contains(&&*path), "{method} {path} is not described");
+            count += usize::from(is_described);
         }
     }
     assert!(count > 20, "found only {count} routes");

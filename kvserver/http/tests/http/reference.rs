@@ -39,8 +39,9 @@ fn describe_operation(api: &Value, operation: &Value) -> String {
         }
         let values = parameter["schema"]["enum"].as_array().into_iter().flatten();
         let values: String = values.map(|value| format!(" `{}`", text(value))).collect();
-        let (name, place) = (text(&parameter["name"]), text(&parameter["in"]));
-        items += format!("- `{name}` ({place}){values} {}", text(&parameter["description"])).trim_end();
+        let name = text(&parameter["name"]);
+        let location = text(&parameter["in"]);
+        items += format!("- `{name}` ({location}){values} {}", text(&parameter["description"])).trim_end();
         items += "\n";
     }
     let body = &resolved(api, &operation["requestBody"])["content"]["application/json"];
@@ -72,7 +73,7 @@ fn the_http_page_is_current() {
         }
     }
     // Elsewhere in the manual, a code span that starts with a slash is a file, whose existence is checked.
-    let span = |(at, text): (usize, &str)| match at % 2 {
+    let span = |(index, text): (usize, &str)| match index % 2 {
         0 => text.to_owned(),
         _ if text.starts_with('/') => format!("<code>{text}</code>"),
         _ => format!("`{text}`"),

@@ -2,9 +2,9 @@
 
 use crate::store::{Store, first_lines};
 use serde_json::json;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
+use std::io::BufRead;
 use std::time::Duration;
+use testkit::http::Request;
 
 #[test]
 fn transactions_are_atomic() {
@@ -14,16 +14,19 @@ fn transactions_are_atomic() {
         r#"{"if":[{"key":"a","exists":false}],"then":[{"put":{"key":"a","value":"1"}},{"put":{"key":"b","valueBase64":"/w=="}}]}"#,
     );
     assert_eq!((first.status, first.json()["succeeded"].clone()), (200, json!(true)), "{}", first.body);
-    let again = txn(
+    let second = txn(
         r#"{"if":[{"key":"a","value":"2"}],"then":[{"delete":{"prefix":""}}],"else":[{"get":{"key":"a"}}]}"#,
     );
-    let found = json!([{"key": "a", "value": "1", "revision": 2, "created": 2, "version": 1}]);
-    assert_eq!((&again.json()["succeeded"], &again.json()["answers"][0]["pairs"]), (&json!(false), &found));
+    let expected = json!([{"key": "a", "value": "1", "revision": 2, "created": 2, "version": 1}]);
+    assert_eq!(
+        (&second.json()["succeeded"], &second.json()["answers"][0]["pairs"]),
+        (&json!(false), &expected)
+    );
     assert_eq!(txn(r#"{"then":[{"put":{"key":"a"}}]}"#).status, 400);
-    let twice = txn(r#"{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"key":"a"}}]}"#);
-    assert!(twice.status == 400 && twice.body.contains("changes a key twice"), "{}", twice.body);
-    let all = store.get("/pairs").json();
-    assert_eq!((&all["count"], &all["pairs"][1]["valueBase64"]), (&json!(2), &json!("/w==")));
+    let duplicate = txn(r#"{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"key":"a"}}]}"#);
+    assert!(duplicate.status == 400 && duplicate.body.contains("changes a key twice"), "{}", duplicate.body);
+    let page = store.get("/pairs").json();
+    assert_eq!((&page["count"], &page["pairs"][1]["valueBase64"]), (&json!(2), &json!("/w==")));
 }
 
 #[test]
@@ -46,14 +49,11 @@ fn old_revisions_can_be_read_and_watched() {
 #[test]
 fn a_watch_passes_through_proxies() {
     let store = Store::open();
-    let mut stream = TcpStream::connect(store.address()).expect("the server is listening");
-    stream.set_read_timeout(Some(Duration::from_secs(30))).expect("the socket is valid");
-    let request = "GET /watch?key=a HTTP/1.0\r\nHost: 127.0.0.1:8080\r\nConnection: close\r\n\r\n";
-    stream.write_all(request.as_bytes()).expect("the connection is open");
-    let mut lines = BufReader::new(stream).lines().map(|line| line.expect("the stream continues"));
-    let head: Vec<String> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
-    assert!(head[0].contains("200"), "{head:?}");
-    assert!(head.contains(&"x-accel-buffering: no".to_owned()), "{head:?}");
+    let request = Request::new("GET", "/watch?key=a").timeout(Duration::from_secs(30));
+    let request = request.headers([("Host", "127.0.0.1:8080"), ("Connection", "close")]);
+    let (response, body) = request.open(store.address()).expect("the server responds");
+    assert_eq!((response.status, response.header("x-accel-buffering")), (200, Some("no")));
+    let mut lines = body.lines().map(|line| line.expect("the stream continues"));
     assert_eq!(lines.next().as_deref(), Some(""), "the server did not send an empty line");
     store.form("POST", "/txn", r#"{"then":[{"put":{"key":"a","value":"1"}}]}"#);
     let event = lines.find(|line| !line.is_empty()).expect("the stream continues");
@@ -63,9 +63,9 @@ fn a_watch_passes_through_proxies() {
 #[test]
 fn leases_are_granted_renewed_and_revoked() {
     let store = Store::open();
-    let made = store.form("POST", "/leases", r#"{"seconds":60}"#);
-    assert_eq!((made.status, made.json()["seconds"].clone()), (201, json!(60)));
-    let path = format!("/leases/{}", made.json()["lease"].as_str().expect("a name"));
+    let created = store.form("POST", "/leases", r#"{"seconds":60}"#);
+    assert_eq!((created.status, created.json()["seconds"].clone()), (201, json!(60)));
+    let path = format!("/leases/{}", created.json()["lease"].as_str().expect("a name"));
     assert_eq!(store.send("POST", &path, &[], "").status, 200);
     assert_eq!(store.get(&path).json()["left"], 60);
     assert_eq!(store.send("DELETE", &path, &[], "").status, 200);
@@ -76,22 +76,26 @@ fn leases_are_granted_renewed_and_revoked() {
 #[test]
 fn services_are_registered_renewed_and_deregistered() {
     let store = Store::open();
-    let web = "/services/web/10.0.0.1:80";
-    let made = store.form("PUT", web, r#"{"seconds":60}"#);
-    let shown = json!({"name": "web", "address": "10.0.0.1:80", "seconds": 60});
-    assert_eq!((made.status, made.json()), (200, shown.clone()));
+    let path = "/services/web/10.0.0.1:80";
+    let created = store.form("PUT", path, r#"{"seconds":60}"#);
+    let expected = json!({"name": "web", "address": "10.0.0.1:80", "seconds": 60});
+    assert_eq!((created.status, created.json()), (200, expected.clone()));
     // An address can also contain a path. This service's name starts with another service's name.
     assert_eq!(store.send("PUT", "/services/webmail/http://b/c", &[], "").json()["seconds"], 30);
-    assert_eq!(store.send("POST", web, &[], "").json(), shown);
-    assert_eq!(store.get(web).json()["left"], 60);
-    let listed = |path: &str| store.get(path).json()["services"].clone();
-    assert_eq!(listed("/services/web"), json!([{"name": "web", "address": "10.0.0.1:80"}]));
-    assert_eq!(listed("/services")[1]["address"], "http://b/c");
-    assert_eq!(store.send("DELETE", web, &[], "").status, 200);
-    assert_eq!(listed("/services/web"), json!([]));
+    assert_eq!(store.send("POST", path, &[], "").json(), expected);
+    assert_eq!(store.get(path).json()["left"], 60);
+    let list = |path: &str| store.get(path).json()["services"].clone();
+    assert_eq!(list("/services/web"), json!([{"name": "web", "address": "10.0.0.1:80"}]));
+    assert_eq!(list("/services")[1]["address"], "http://b/c");
+    assert_eq!(store.send("DELETE", path, &[], "").status, 200);
+    assert_eq!(list("/services/web"), json!([]));
     for method in ["GET", "POST", "DELETE"] {
-        let gone = store.send(method, web, &[], "");
-        assert!(gone.status == 404 && gone.body.contains("Register it again"), "{method}: {}", gone.body);
+        let response = store.send(method, path, &[], "");
+        assert!(
+            response.status == 404 && response.body.contains("Register it again"),
+            "{method}: {}",
+            response.body
+        );
     }
-    assert_eq!(store.form("PUT", web, r#"{"ttl":60}"#).status, 400);
+    assert_eq!(store.form("PUT", path, r#"{"ttl":60}"#).status, 400);
 }

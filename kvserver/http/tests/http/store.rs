@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
+use testkit::http::{self, Response};
 
 #[derive(Default)]
 struct FakeNode {
@@ -25,13 +26,14 @@ struct FakeNode {
 }
 
 impl FakeNode {
-    fn answer(&mut self, request: NodeRpcRequest) -> NodeRpcResponse {
+    fn handle(&mut self, request: NodeRpcRequest) -> NodeRpcResponse {
         match request {
             NodeRpcRequest::Operate { call } => NodeRpcResponse::Operate(self.operate(call)),
             NodeRpcRequest::Pairs { prefix, after, limit, consistency } => {
-                let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(&prefix) };
-                let rest = after.map_or(all.clone(), |after| all.after(&after));
-                let mut pairs: Vec<_> = self.machine.store.scan(&rest).take(limit as usize + 1).collect();
+                let keys = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(&prefix) };
+                let remaining = after.map_or(keys.clone(), |after| keys.after(&after));
+                let mut pairs: Vec<_> =
+                    self.machine.store.scan(&remaining).take(limit as usize + 1).collect();
                 let more = pairs.len() > limit as usize;
                 pairs.truncate(limit as usize);
                 let revision = self.machine.store.revision();
@@ -54,12 +56,12 @@ impl FakeNode {
             NodeRpcRequest::Leave { .. } => NodeRpcResponse::Leave(Ok(())),
             NodeRpcRequest::Checks {} => {
                 let no_leader = self.leaderless.then(|| "there is no leader".to_owned());
-                let ends = Some("the certificate ends in 3 days".to_owned());
+                let expiry = Some("the certificate ends in 3 days".to_owned());
                 let check =
                     |name: &str, problem, harmless| Check { name: name.to_owned(), problem, harmless };
                 NodeRpcResponse::Checks(vec![
                     check("leader", no_leader, false),
-                    check("certificate", ends, true),
+                    check("certificate", expiry, true),
                 ])
             }
             NodeRpcRequest::MayStop { .. }
@@ -75,18 +77,18 @@ impl FakeNode {
             NodeRpcRequest::Execute { command } => {
                 self.index += 1;
                 match self.machine.execute_entry(1, Entry::Asked(command)) {
-                    EntryResult::Store(answer) => NodeRpcResponse::Execute(Ok(answer)),
+                    EntryResult::Store(result) => NodeRpcResponse::Execute(Ok(result)),
                     EntryResult::Call(_) => unreachable!("a command returns a store answer"),
                 }
             }
             NodeRpcRequest::Events { keys, from, .. } => {
-                let told =
+                let events =
                     self.machine.store.events(&keys, from.unwrap_or(self.machine.store.revision() + 1), 1);
-                NodeRpcResponse::Events(Ok(told.map(|(events, next)| Events { events, next })))
+                NodeRpcResponse::Events(Ok(events.map(|(events, next)| Events { events, next })))
             }
             NodeRpcRequest::Renew { leases } => {
-                let lasts = leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
-                NodeRpcResponse::Renew(Ok(lasts.collect()))
+                let ttls = leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
+                NodeRpcResponse::Renew(Ok(ttls.collect()))
             }
             NodeRpcRequest::KnownCommands {}
             | NodeRpcRequest::PairsAt { .. }
@@ -119,10 +121,10 @@ impl FakeNode {
         }
         self.index += 1;
         let request = Request { op: Op { client_id: 1, op_id: self.index }, call };
-        request.check_size().map_err(|why| NodeError::TooLarge(why.to_string()))?;
-        let appends = matches!(request.call, KvCall::Append { .. });
+        request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
+        let is_append = matches!(request.call, KvCall::Append { .. });
         match self.machine.execute_entry(1, Entry::Call(request.call)) {
-            EntryResult::Call(KvOutcome::Swapped { .. }) if appends => {
+            EntryResult::Call(KvOutcome::Swapped { .. }) if is_append => {
                 Err(NodeError::TooLarge("the value would be too large".to_owned()))
             }
             EntryResult::Call(outcome) => Ok(OperationResult { outcome, index: self.index }),
@@ -145,11 +147,6 @@ impl FakeNode {
             refused: None,
         };
         NodeStatus {
-            cluster: "test".to_owned(),
-            server: Server(1),
-            version: "0".to_owned(),
-            incarnation: 1,
-            up_ms: 1,
             role: Role::Follower,
             term: 1,
             leader: (!self.leaderless).then_some(Server(2)),
@@ -162,15 +159,13 @@ impl FakeNode {
             keys: self.machine.store.count(),
             disk: Disk { free_bytes: 1 << 30, nearly_full: false },
             members: (1..=3).map(member).collect(),
-            changing: false,
-            removed: false,
-            founders: Vec::new(),
+            ..crate::metrics::status()
         }
     }
 }
 
 pub(crate) struct Store {
-    memory: Arc<Mutex<FakeNode>>,
+    node: Arc<Mutex<FakeNode>>,
     server: HttpServer,
 }
 
@@ -180,18 +175,18 @@ impl Store {
     }
 
     pub(crate) fn with(options: ServerOptions) -> Store {
-        let memory = Arc::new(Mutex::new(FakeNode::default()));
-        let shared = memory.clone();
-        let node = Forwarder::with(move |_, request| {
-            let answer = shared.lock().expect("no thread has panicked").answer(request);
-            Box::pin(async { Ok(answer) })
+        let node = Arc::new(Mutex::new(FakeNode::default()));
+        let shared_node = node.clone();
+        let forwarder = Forwarder::with(move |_, request| {
+            let response = shared_node.lock().expect("no thread has panicked").handle(request);
+            Box::pin(async { Ok(response) })
         });
         let socket = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let places = BTreeMap::from([(Server(2), "127.0.0.1:8081".to_owned())]);
-        let backend = Backend { places, ..Backend::from(node) };
+        let http_addresses = BTreeMap::from([(Server(2), "127.0.0.1:8081".to_owned())]);
+        let backend = Backend { http_addresses, ..Backend::from(forwarder) };
         let server = HttpServer::open_early(socket, options).expect("a thread");
         server.set_backend(backend);
-        Store { memory, server }
+        Store { node, server }
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
@@ -199,28 +194,29 @@ impl Store {
     }
 
     pub(crate) fn lose_leader(&self) {
-        self.memory.lock().expect("no thread has panicked").leaderless = true;
+        self.node.lock().expect("no thread has panicked").leaderless = true;
     }
 
     pub(crate) fn stop(self) {
         self.server.stop();
     }
 
-    pub(crate) fn get(&self, path: &str) -> Reply {
+    pub(crate) fn get(&self, path: &str) -> Response {
         self.send("GET", path, &[], "")
     }
 
     /// Sends a request as curl does by default.
-    pub(crate) fn form(&self, method: &str, path: &str, body: &str) -> Reply {
+    pub(crate) fn form(&self, method: &str, path: &str, body: &str) -> Response {
         self.send(method, path, &[("content-type", "application/x-www-form-urlencoded")], body)
     }
 
-    pub(crate) fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Reply {
+    pub(crate) fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Response {
         self.bytes(method, path, headers, body.as_bytes())
     }
 
-    pub(crate) fn bytes(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Reply {
-        exchange(self.server.address(), method, path, headers, body)
+    pub(crate) fn bytes(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
+        let request = http::Request::new(method, path).headers(headers.iter().copied()).body(body);
+        request.send(self.address()).expect("the server responds")
     }
 
     /// Sends requests sequentially over one connection, and returns the number of responses.
@@ -229,69 +225,31 @@ impl Store {
         // Each request is sent in two writes. Without this, the second would be delayed until the first is
         // acknowledged.
         stream.set_nodelay(true).expect("the socket is valid");
-        let mut answers = BufReader::new(stream.try_clone().expect("the socket can be cloned"));
-        let answered = (0..count).filter(|n| {
+        let mut reader = BufReader::new(stream.try_clone().expect("the socket can be cloned"));
+        let successes = (0..count).filter(|n| {
             let request = "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\n";
             write!(stream, "{request}{}", n % 10).expect("the connection is open");
-            let (mut head, mut length) = (Vec::new(), 0);
+            let mut head = Vec::new();
+            let mut length = 0;
             while head.last().is_none_or(|line| line != "\r\n") {
                 let mut line = String::new();
-                answers.read_line(&mut line).expect("the connection is open");
+                reader.read_line(&mut line).expect("the connection is open");
                 if let Some(value) = line.strip_prefix("content-length: ") {
                     length = value.trim().parse().expect("a number");
                 }
                 head.push(line);
             }
-            answers.read_exact(&mut vec![0; length]).expect("the response is complete");
+            reader.read_exact(&mut vec![0; length]).expect("the response is complete");
             head[0].contains("200")
         });
-        answered.count()
+        successes.count()
     }
 }
 
 /// Returns the first lines of a never-ending streaming response.
-pub(crate) fn first_lines(at: SocketAddr, path: &str, count: usize) -> Vec<Value> {
-    let mut stream = TcpStream::connect(at).expect("the server is listening");
-    write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("the connection is open");
-    let lines = BufReader::new(stream).lines().map(|line| line.expect("the stream continues"));
+pub(crate) fn first_lines(address: SocketAddr, path: &str, count: usize) -> Vec<Value> {
+    let (_, body) = http::Request::new("GET", path).open(address).expect("the server responds");
+    let lines = body.lines().map(|line| line.expect("the stream continues"));
     let events = lines.filter(|line| line.starts_with('{'));
     events.take(count).map(|line| serde_json::from_str(&line).expect("every line is valid JSON")).collect()
-}
-
-/// Sends one request over a separate connection. With HTTP/1.0, the response ends when the connection is closed.
-fn exchange(at: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Reply {
-    let mut stream = TcpStream::connect(at).expect("the server is listening");
-    let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-    let length = body.len();
-    write!(stream, "{method} {path} HTTP/1.0\r\n{headers}content-length: {length}\r\n\r\n")
-        .expect("the connection is open");
-    // A server that rejects a body may not read it.
-    let _ = stream.write_all(body);
-    let mut reply = Vec::new();
-    stream.read_to_end(&mut reply).expect("the server responds");
-    let end = reply.windows(4).position(|part| part == b"\r\n\r\n").expect("the response has a header");
-    let bytes = reply.split_off(end + 4);
-    let head = String::from_utf8(reply).expect("the header is text");
-    let mut lines = head.lines();
-    let status = lines.next().and_then(|line| line.split(' ').nth(1)?.parse().ok()).expect("a status");
-    let headers = lines.filter_map(|line| line.split_once(": "));
-    let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    Reply { status, headers, body: String::from_utf8_lossy(&bytes).into_owned(), bytes }
-}
-
-pub(crate) struct Reply {
-    pub(crate) status: u16,
-    headers: Vec<(String, String)>,
-    pub(crate) body: String,
-    pub(crate) bytes: Vec<u8>,
-}
-
-impl Reply {
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_str(&self.body).unwrap_or_else(|why| panic!("{why}: {}", self.body))
-    }
-
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
-    }
 }
