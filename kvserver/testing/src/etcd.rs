@@ -7,15 +7,15 @@ use http::{HeaderMap, Request};
 use prost::Message;
 use serde::Serialize;
 use serde_json::Value;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+use std::net::SocketAddr;
 
 /// Why a call failed: the code and the message. The code is `u16::MAX` if the connection or the stream broke.
 pub type CallError = (u16, String);
 
 /// A connection to a server.
-pub struct Client(SendRequest<Bytes>);
+pub struct Client {
+    sender: SendRequest<Bytes>,
+}
 
 /// Returns a message with gRPC's prefix.
 pub fn framed(message: &impl Message) -> Bytes {
@@ -52,7 +52,7 @@ impl Client {
         let mut builder = h2::client::Builder::new();
         let (sender, connection) = builder.data_frame_budget(1 << 30).handshake(stream).await?;
         tokio::task::spawn_local(connection);
-        Ok(Client(sender))
+        Ok(Client { sender })
     }
 
     /// Sends a non-gRPC request: a GET, or a POST if there is a body. Returns the response status and body.
@@ -62,20 +62,21 @@ impl Client {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let mut sender = self.0.clone().ready().await.expect("the connection is open");
+        let mut sender = self.sender.clone().ready().await.expect("the connection is open");
         let request = request.body(()).expect("the path is valid");
-        let (response, mut questions) =
+        let (response, mut requests) =
             sender.send_request(request, body.is_empty()).expect("the connection is open");
         if !body.is_empty() {
-            questions.send_data(body.to_owned().into(), true).expect("the connection is open");
+            requests.send_data(body.to_owned().into(), true).expect("the connection is open");
         }
         let response = response.await.expect("the server answers");
-        let (status, mut answers) = (response.status().as_u16(), response.into_body());
+        let status = response.status().as_u16();
+        let mut responses = response.into_body();
         let mut text = Vec::new();
-        while let Some(piece) = answers.data().await {
-            let piece = piece.expect("the stream continues");
-            answers.flow_control().release_capacity(piece.len()).expect("the data has been received");
-            text.extend_from_slice(&piece);
+        while let Some(chunk) = responses.data().await {
+            let chunk = chunk.expect("the stream continues");
+            responses.flow_control().release_capacity(chunk.len()).expect("the data has been received");
+            text.extend_from_slice(&chunk);
         }
         (status, String::from_utf8(text).expect("the text is valid UTF-8"))
     }
@@ -97,19 +98,19 @@ impl Client {
         for (name, value) in metadata {
             request = request.header(*name, *value);
         }
-        let mut sender = self.0.clone().ready().await?;
-        let (response, questions) =
+        let mut sender = self.sender.clone().ready().await?;
+        let (response, requests) =
             sender.send_request(request.body(()).expect("the path is valid"), false)?;
-        Ok(Stream { response: Some(response), questions, answers: None, read: BytesMut::new() })
+        Ok(Stream { response: Some(response), requests, responses: None, buffer: BytesMut::new() })
     }
 
     /// Makes a unary call.
     pub async fn call<A: Message + Default + std::fmt::Debug>(
         &self,
         method: &str,
-        question: &impl Message,
+        message: &impl Message,
     ) -> Result<A, CallError> {
-        self.call_with(method, &[], question).await
+        self.call_with(method, &[], message).await
     }
 
     /// Like `call`, with metadata.
@@ -117,15 +118,15 @@ impl Client {
         &self,
         method: &str,
         metadata: &[(&str, &str)],
-        question: &impl Message,
+        message: &impl Message,
     ) -> Result<A, CallError> {
         let mut stream = self.try_open(method, metadata).await.map_err(broken)?;
         // If this fails, so does reading the response.
-        let _ = stream.questions.send_data(framed(question), true);
-        let answer = stream.next().await?.expect("the server answers");
+        let _ = stream.requests.send_data(framed(message), true);
+        let response = stream.next().await?.expect("the server answers");
         match stream.next::<A>().await? {
-            None => Ok(answer),
-            Some(more) => panic!("unexpected second response: {more:?}"),
+            None => Ok(response),
+            Some(extra) => panic!("unexpected second response: {extra:?}"),
         }
     }
 }
@@ -133,25 +134,25 @@ impl Client {
 /// A call in progress.
 pub struct Stream {
     response: Option<h2::client::ResponseFuture>,
-    questions: SendStream<Bytes>,
-    answers: Option<RecvStream>,
-    read: BytesMut,
+    requests: SendStream<Bytes>,
+    responses: Option<RecvStream>,
+    buffer: BytesMut,
 }
 
 impl Stream {
     /// Cancels the call.
     pub fn cancel(mut self) {
-        self.questions.send_reset(h2::Reason::CANCEL);
+        self.requests.send_reset(h2::Reason::CANCEL);
     }
 
     /// Sends a message. If the stream has ended, [`next`](Self::next) reports that.
-    pub fn send_message(&mut self, question: &impl Message) {
-        let _ = self.questions.send_data(framed(question), false);
+    pub fn send_message(&mut self, message: &impl Message) {
+        let _ = self.requests.send_data(framed(message), false);
     }
 
     /// Sends bytes as they are, and ends the request.
     pub fn send_body(&mut self, body: Vec<u8>) {
-        self.questions.send_data(body.into(), true).expect("the connection is open");
+        self.requests.send_data(body.into(), true).expect("the connection is open");
     }
 
     /// Returns the next response, or `None` if the stream ended successfully.
@@ -159,29 +160,29 @@ impl Stream {
         if let Some(response) = &mut self.response {
             let response = response.await.map_err(broken)?;
             self.response = None;
-            if let Some(why) = call_error(response.headers()) {
-                return Err(why);
+            if let Some(error) = call_error(response.headers()) {
+                return Err(error);
             }
-            self.answers = Some(response.into_body());
+            self.responses = Some(response.into_body());
         }
-        let answers = self.answers.as_mut().expect("the response has started");
+        let responses = self.responses.as_mut().expect("the response has started");
         loop {
-            if let Some((head, rest)) = self.read.split_first_chunk::<5>() {
+            if let Some((head, rest)) = self.buffer.split_first_chunk::<5>() {
                 let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
                 if rest.len() >= length {
-                    let message = self.read.split_to(5 + length).freeze().slice(5..);
+                    let message = self.buffer.split_to(5 + length).freeze().slice(5..);
                     return Ok(Some(A::decode(message).expect("the message is valid")));
                 }
             }
-            match answers.data().await {
-                Some(piece) => {
-                    let piece = piece.map_err(broken)?;
-                    answers.flow_control().release_capacity(piece.len()).map_err(broken)?;
-                    self.read.extend_from_slice(&piece);
+            match responses.data().await {
+                Some(chunk) => {
+                    let chunk = chunk.map_err(broken)?;
+                    responses.flow_control().release_capacity(chunk.len()).map_err(broken)?;
+                    self.buffer.extend_from_slice(&chunk);
                 }
                 None => {
                     let trailers =
-                        answers.trailers().await.map_err(broken)?.expect("the trailers are present");
+                        responses.trailers().await.map_err(broken)?.expect("the trailers are present");
                     return call_error(&trailers).map_or(Ok(None), Err);
                 }
             }
@@ -190,8 +191,8 @@ impl Stream {
 }
 
 /// Sends the same call as JSON. Returns the response or the error.
-pub fn json(address: SocketAddr, path: &str, question: &impl Serialize) -> Result<Value, CallError> {
-    json_with(address, path, None, question)
+pub fn json(address: SocketAddr, path: &str, request: &impl Serialize) -> Result<Value, CallError> {
+    json_with(address, path, None, request)
 }
 
 /// Like `json`, with a login token.
@@ -199,22 +200,15 @@ pub fn json_with(
     address: SocketAddr,
     path: &str,
     token: Option<&str>,
-    question: &impl Serialize,
+    request: &impl Serialize,
 ) -> Result<Value, CallError> {
-    let body = serde_json::to_string(question).expect("the JSON is valid");
-    let login = token.map(|token| format!("Authorization: {token}\r\n")).unwrap_or_default();
-    let mut stream = TcpStream::connect(address).expect("the server is listening");
-    stream.set_read_timeout(Some(Duration::from_secs(10))).expect("the option is valid");
-    // HTTP/1.0 has no chunked encoding.
-    let request = format!("POST /v3/{path} HTTP/1.0\r\n{login}Content-Length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(request.as_bytes()).expect("the server is listening");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("the server answers");
-    let (_, body) = answer.split_once("\r\n\r\n").expect("the response is valid HTTP");
-    let answer: Value = serde_json::from_str(body).unwrap_or_else(|why| panic!("{why}: {body}"));
+    let body = serde_json::to_string(request).expect("the JSON is valid");
+    let request = testkit::http::Request::new("POST", &format!("/v3/{path}")).body(&body);
+    let request = request.headers(token.map(|token| ("Authorization", token)));
+    let response = request.send(address).expect("the server answers").json();
     // Debian builds etcd with a later gateway, which has no field `error`.
-    match answer["message"].as_str() {
-        Some(why) => Err((answer["code"].as_u64().unwrap_or_default() as u16, why.to_owned())),
-        None => Ok(answer),
+    match response["message"].as_str() {
+        Some(message) => Err((response["code"].as_u64().unwrap_or_default() as u16, message.to_owned())),
+        None => Ok(response),
     }
 }

@@ -13,13 +13,13 @@ pub use testkit::{TIMEOUT, wait_until};
 
 /// Like [`wait_until`], but waits until `check` returns a value.
 #[track_caller]
-pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
-    let mut found = None;
-    wait_until(what, || {
-        found = check();
-        found.is_some()
+pub fn wait_for<T>(description: &str, mut check: impl FnMut() -> Option<T>) -> T {
+    let mut value = None;
+    wait_until(description, || {
+        value = check();
+        value.is_some()
     });
-    found.expect("the wait has ended")
+    value.expect("the wait has ended")
 }
 
 /// Runs a future that communicates with real servers.
