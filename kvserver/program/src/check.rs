@@ -16,34 +16,34 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
         (setting.name, text, settings.origin(setting.name).to_string())
     });
     let rows: Vec<_> = rows.collect();
-    let longest = rows.iter().map(|row| row.1.chars().count().min(40)).max().unwrap_or_default();
+    let width = rows.iter().map(|row| row.1.chars().count().min(40)).max().unwrap_or_default();
     let mut out = io::stdout().lock();
     for (name, text, origin) in rows {
         // The reader may have closed standard output.
-        let _ = writeln!(out, "{name:24}  {text:longest$}  {origin}");
+        let _ = writeln!(out, "{name:24}  {text:width$}  {origin}");
     }
-    let plan = settings.plan().map_err(Failure::usage)?;
-    let or_off = |socket: &Option<Socket>| {
-        socket.as_ref().map_or("off".to_owned(), |socket| socket.place.address.clone())
+    let plan = settings.plan().map_err(Failure::usage_all)?;
+    let address_or_off = |socket: &Option<Socket>| {
+        socket.as_ref().map_or("off".to_owned(), |socket| socket.listen_address.address.clone())
     };
     let _ = writeln!(
         out,
         "\n{} listens on {}; HTTP: {}; health: {}; data: {}",
         plan.server.me,
         plan.server.listen,
-        or_off(&plan.sockets.http),
-        or_off(&plan.sockets.health),
+        address_or_off(&plan.sockets.http),
+        address_or_off(&plan.sockets.health),
         plan.server.data.display()
     );
     let mut warnings = plan.warnings;
-    for socket in plan.sockets.all().filter(|socket| socket.place.is_host_name()) {
+    for socket in plan.sockets.all().filter(|socket| socket.listen_address.is_host_name()) {
         match socket.resolve() {
             Ok((_, warning)) => warnings.extend(warning),
-            Err(SocketError::Unavailable(why)) => {
-                warnings.push(format!("{why}; the server would wait for it"))
+            Err(SocketError::Unavailable(reason)) => {
+                warnings.push(format!("{reason}; the server would wait for it"))
             }
-            Err(SocketError::Invalid(why) | SocketError::InUse(why) | SocketError::Denied(why)) => {
-                return Err(Failure::usage(vec![why]));
+            Err(SocketError::Invalid(reason) | SocketError::InUse(reason) | SocketError::Denied(reason)) => {
+                return Err(Failure::usage(reason));
             }
         }
     }

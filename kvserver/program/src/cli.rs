@@ -44,9 +44,9 @@ pub(crate) fn run() -> Result<(), Failure> {
         }
         Some(("man", options)) => {
             let folder = expand_path(options.get_one::<PathBuf>("folder").cloned().unwrap_or_default())?;
-            let written = clap_mangen::generate_to(command(), &folder);
-            written.map_err(|why| {
-                Failure::usage(vec![format!("cannot write manual pages to {}: {why}", folder.display())])
+            let result = clap_mangen::generate_to(command(), &folder);
+            result.map_err(|error| {
+                Failure::usage(format!("cannot write manual pages to {}: {error}", folder.display()))
             })
         }
         _ => unreachable!("clap requires one of the commands"),
@@ -61,7 +61,7 @@ fn command() -> Command {
     };
     let ready = Arg::new("ready").long("ready").action(ArgAction::SetTrue);
     let yes = Arg::new("yes").long("yes").action(ArgAction::SetTrue);
-    let closes =
+    let until_stdin_closes =
         Arg::new("until-stdin-closes").long("until-stdin-closes").action(ArgAction::SetTrue).hide(true);
     Command::new("kvserver")
         .version(env!("CARGO_PKG_VERSION"))
@@ -69,7 +69,7 @@ fn command() -> Command {
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(dev_command())
-        .subcommand(with_settings(Command::new("run").about("Run one server of a cluster")).arg(closes))
+        .subcommand(with_settings(Command::new("run").about("Run one server of a cluster")).arg(until_stdin_closes))
         .subcommand(with_settings(
             Command::new("check").about("Check the settings and show where each value was set"),
         ))
@@ -203,13 +203,13 @@ fn settings(options: &ArgMatches) -> Result<Settings, Failure> {
     let variable = env::var_os(CONFIG).filter(|file| !file.is_empty()).map(PathBuf::from);
     let file = options.get_one::<PathBuf>("config").cloned().or(variable).map(expand_path).transpose()?;
     let option = |setting: &Setting| options.get_one::<String>(setting.name).cloned();
-    let environment = environment::read(env::vars_os()).map_err(Failure::usage)?;
-    Settings::load(option, &environment, file.as_deref()).map_err(Failure::usage)
+    let environment = environment::read(env::vars_os()).map_err(Failure::usage_all)?;
+    Settings::load(option, &environment, file.as_deref()).map_err(Failure::usage_all)
 }
 
 /// Expands a path as a shell would.
 fn expand_path(path: PathBuf) -> Result<PathBuf, Failure> {
     let Some(text) = path.to_str() else { return Ok(path) };
-    let read = values::expand_path(text).map(PathBuf::from);
-    read.map_err(|why| Failure::usage(vec![format!("{}: {why}", text.escape_debug())]))
+    let expanded = values::expand_path(text).map(PathBuf::from);
+    expanded.map_err(|error| Failure::usage(format!("{}: {error:#}", text.escape_debug())))
 }

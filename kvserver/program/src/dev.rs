@@ -40,12 +40,12 @@ impl Options {
     /// themselves do not need the defaults.
     fn has_etcd(&self) -> bool {
         self.service != Some(kv_node::Service::Lab)
-            && !self.extra_args.iter().any(|one| one.starts_with("--etcd-listen"))
+            && !self.extra_args.iter().any(|argument| argument.starts_with("--etcd-listen"))
     }
 
     /// Returns the additional options for a server.
-    fn server_args(&self, n: u8, etcd: Option<&u16>) -> Vec<String> {
-        let trace = format!("--storage-trace={}", self.data.join(format!("s{n}-trace")).display());
+    fn server_args(&self, id: u8, etcd: Option<&u16>) -> Vec<String> {
+        let trace = format!("--storage-trace={}", self.data.join(format!("s{id}-trace")).display());
         let service = self.service.map(|service| format!("--service={service}"));
         let etcd = etcd.map(|port| format!("--etcd-listen=127.0.0.1:{port}"));
         self.trace
@@ -80,19 +80,21 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     // Every server would reject invalid variables, so check them first.
-    environment::read(env::vars_os()).map_err(Failure::usage)?;
-    labrpc::private::create_dir_all(&options.data).map_err(|why| {
-        Failure::failed(format!("cannot create the data directory {}: {why}", options.data.display()))
+    environment::read(env::vars_os()).map_err(Failure::usage_all)?;
+    labrpc::private::create_dir_all(&options.data).map_err(|error| {
+        Failure::failed(format!("cannot create the data directory {}: {error}", options.data.display()))
     })?;
-    let _alone = lock(&options.data)?;
-    let (cluster, known) = (options.data.join("cluster.yaml"), options.data.join("servers"));
-    let before = fs::read_to_string(&known).map_or(options.servers.into(), |list| list.lines().count());
-    if before != usize::from(options.servers) {
-        return Err(Failure::usage(vec![format!(
-            "{} contains a cluster that was created with --servers {before}. Use the same number, or choose \
+    let _lock = lock(&options.data)?;
+    let config = options.data.join("cluster.yaml");
+    let servers_file = options.data.join("servers");
+    let previous_count =
+        fs::read_to_string(&servers_file).map_or(options.servers.into(), |list| list.lines().count());
+    if previous_count != usize::from(options.servers) {
+        return Err(Failure::usage(format!(
+            "{} contains a cluster that was created with --servers {previous_count}. Use the same number, or choose \
              another directory with --data",
             options.data.display()
-        )]));
+        )));
     }
     let http = free_ports(options.http, options.servers, &[])?;
     let peers = free_ports(options.peers, options.servers, &http)?;
@@ -103,56 +105,56 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     };
     let write = |path: &Path, text: String| {
         fs::write(path, text)
-            .map_err(|why| Failure::failed(format!("cannot write {}: {why}", path.display())))
+            .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
     };
-    write(&cluster, cluster_config(&options.data, &peers, &http))?;
-    write(&known, peers.iter().map(|port| format!("127.0.0.1:{port}\n")).collect())?;
+    write(&config, cluster_config(&options.data, &peers, &http))?;
+    write(&servers_file, peers.iter().map(|port| format!("127.0.0.1:{port}\n")).collect())?;
 
-    let (to_us, events) = mpsc::channel();
+    let (sender, events) = mpsc::channel();
     // If the receiver is gone, the program is already exiting.
     stop::on_signal(move || {
-        let _ = to_us.send(());
+        let _ = sender.send(());
     });
     let mut servers = Vec::new();
-    for n in 1..=options.servers {
-        servers.push(Server::start(n, &cluster, options.server_args(n, etcd.get(usize::from(n) - 1)))?);
+    for id in 1..=options.servers {
+        servers.push(Server::start(id, &config, options.server_args(id, etcd.get(usize::from(id) - 1)))?);
     }
     print_banner(options, &servers, &peers, &http, &etcd);
     announce_leader(http.clone());
-    let ended = watch(&mut servers, &events, &cluster);
+    let all_exited = watch(&mut servers, &events, &config);
     for server in &mut servers {
         // Closing standard input stops the server.
         drop(server.process.stdin.take());
     }
-    let until = Instant::now() + SHUTDOWN_TIMEOUT;
+    let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
     while servers.iter_mut().any(Server::is_running) {
-        let again = events.recv_timeout(Duration::from_millis(20)).is_ok();
-        if again || Instant::now() > until {
+        let signaled_again = events.recv_timeout(Duration::from_millis(20)).is_ok();
+        if signaled_again || Instant::now() > deadline {
             // This fails for servers that have already exited.
             servers.iter_mut().for_each(|server| drop(server.process.kill()));
         }
     }
     servers.into_iter().flat_map(|server| server.printers).for_each(|printer| drop(printer.join()));
-    if ended { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
+    if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
 }
 
 /// Locks the data directory against other instances of `kvserver dev` while the file is open.
 fn lock(data: &Path) -> Result<File, Failure> {
     let path = data.join("dev.lock");
-    let failed = |why: io::Error| Failure::failed(format!("cannot lock {}: {why}", path.display()));
-    let file = File::options().create(true).truncate(false).write(true).open(&path).map_err(failed)?;
+    let to_failure = |error: io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
+    let file = File::options().create(true).truncate(false).write(true).open(&path).map_err(to_failure)?;
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(Failure::failed(format!(
             "another `kvserver dev` is running in {}. Stop it, or choose another directory with --data",
             data.display()
         ))),
-        Err(fs4::TryLockError::Error(why)) => Err(failed(why)),
+        Err(fs4::TryLockError::Error(error)) => Err(to_failure(error)),
     }
 }
 
 /// Waits until this program is stopped. Returns true if all servers exit first.
-fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, cluster: &Path) -> bool {
+fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, config: &Path) -> bool {
     loop {
         match events.recv_timeout(Duration::from_millis(100)) {
             Ok(()) | Err(RecvTimeoutError::Disconnected) => return false,
@@ -161,10 +163,13 @@ fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, cluster: &Path) ->
         for server in servers.iter_mut().filter(|server| !server.exit_reported) {
             if let Ok(Some(status)) = server.process.try_wait() {
                 server.exit_reported = true;
-                let (n, program, cluster) = (server.n, invocation("kvserver"), cluster.display());
-                let more: String = server.extra_args.iter().map(|option| format!(" {option}")).collect();
+                let id = server.id;
+                let program = invocation("kvserver");
+                let config = config.display();
+                let extra_args: String =
+                    server.extra_args.iter().map(|option| format!(" {option}")).collect();
                 print_line(&format!(
-                    "s{n} exited ({status}). To restart it: {program} run --config {cluster} --id s{n}{more}"
+                    "s{id} exited ({status}). To restart it: {program} run --config {config} --id s{id}{extra_args}"
                 ));
             }
         }
@@ -175,7 +180,7 @@ fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, cluster: &Path) ->
 }
 
 struct Server {
-    n: u8,
+    id: u8,
     process: Child,
     /// The options that are not in the settings file.
     extra_args: Vec<String>,
@@ -186,29 +191,30 @@ struct Server {
 }
 
 impl Server {
-    fn start(n: u8, cluster: &Path, more: Vec<String>) -> Result<Server, Failure> {
-        let failed = |why| Failure::failed(format!("cannot start s{n}: {why}"));
-        let mut command = Command::new(env::current_exe().map_err(failed)?);
+    fn start(id: u8, config: &Path, extra_args: Vec<String>) -> Result<Server, Failure> {
+        let to_failure = |error| Failure::failed(format!("cannot start s{id}: {error}"));
+        let mut command = Command::new(env::current_exe().map_err(to_failure)?);
         command
             .args(["run", "--until-stdin-closes", "--id"])
-            .arg(format!("s{n}"))
+            .arg(format!("s{id}"))
             .arg("--config")
-            .arg(cluster);
-        command.args(&more);
-        for own in PER_SERVER_SETTINGS {
-            command.env_remove(format!("KVSERVER_{own}"));
+            .arg(config);
+        command.args(&extra_args);
+        for setting in PER_SERVER_SETTINGS {
+            command.env_remove(format!("KVSERVER_{setting}"));
         }
         // Only this process receives Ctrl-C from the terminal. It then stops the servers.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = command.spawn().map_err(failed)?;
-        let (out, err) = (process.stdout.take(), process.stderr.take());
+        let mut process = command.spawn().map_err(to_failure)?;
+        let stdout = process.stdout.take();
+        let stderr = process.stderr.take();
         let printers = [
-            forward_output(n, out.expect("the stream is piped")),
-            forward_output(n, err.expect("the stream is piped")),
+            forward_output(id, stdout.expect("the stream is piped")),
+            forward_output(id, stderr.expect("the stream is piped")),
         ];
-        Ok(Server { n, process, extra_args: more, printers, exit_reported: false })
+        Ok(Server { id, process, extra_args, printers, exit_reported: false })
     }
 
     fn is_running(&mut self) -> bool {
@@ -217,10 +223,10 @@ impl Server {
 }
 
 /// Prints a server's output, prefixed with its name.
-fn forward_output(n: u8, lines: impl Read + Send + 'static) -> JoinHandle<()> {
+fn forward_output(id: u8, lines: impl Read + Send + 'static) -> JoinHandle<()> {
     thread::spawn(move || {
         for line in BufReader::new(lines).split(b'\n').map_while(Result::ok) {
-            print_line(&format!("s{n} | {}", String::from_utf8_lossy(&line)));
+            print_line(&format!("s{id} | {}", String::from_utf8_lossy(&line)));
         }
     })
 }
@@ -231,9 +237,9 @@ fn print_line(line: &str) {
 }
 
 /// Returns `count` free ports, searching upwards from `first`.
-fn free_ports(first: u16, count: u8, taken: &[u16]) -> Result<Vec<u16>, Failure> {
+fn free_ports(first: u16, count: u8, reserved: &[u16]) -> Result<Vec<u16>, Failure> {
     let is_free =
-        |port: &u16| !taken.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
+        |port: &u16| !reserved.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let ports: Vec<u16> = (first..=u16::MAX).filter(is_free).take(count.into()).collect();
     if ports.len() < usize::from(count) {
         return Err(Failure::failed(format!("cannot find {count} free ports, starting at port {first}")));
@@ -244,8 +250,8 @@ fn free_ports(first: u16, count: u8, taken: &[u16]) -> Result<Vec<u16>, Failure>
 /// Returns the cluster's settings file.
 fn cluster_config(data: &Path, peers: &[u16], http: &[u16]) -> String {
     let mut text = "# Generated by `kvserver dev` at each start.\ncluster:\n  nodes:\n".to_owned();
-    for (n, (peer, http)) in (1..).zip(peers.iter().zip(http)) {
-        writeln!(text, "    - {{id: s{n}, address: \"127.0.0.1:{peer}\", http: \"127.0.0.1:{http}\"}}")
+    for (id, (peer, http)) in (1..).zip(peers.iter().zip(http)) {
+        writeln!(text, "    - {{id: s{id}, address: \"127.0.0.1:{peer}\", http: \"127.0.0.1:{http}\"}}")
             .expect("writing to a string cannot fail");
     }
     // Single-quoted YAML strings can represent every path.
@@ -260,8 +266,8 @@ fn invocation(name: &str) -> String {
         return format!("cargo {name}");
     }
     // If this program was started as `./kvserver`, the other one is `./kv`.
-    let typed = PathBuf::from(env::args_os().next().unwrap_or_default());
-    typed.with_file_name(name).display().to_string()
+    let invoked_as = PathBuf::from(env::args_os().next().unwrap_or_default());
+    invoked_as.with_file_name(name).display().to_string()
 }
 
 fn print_banner(options: &Options, servers: &[Server], peers: &[u16], http: &[u16], etcd: &[u16]) {
@@ -270,15 +276,17 @@ fn print_banner(options: &Options, servers: &[Server], peers: &[u16], http: &[u1
         if options.servers == 1 { "1 server".to_owned() } else { format!("{} servers", options.servers) };
     print_line(&format!("Started {count}. Data directory: {data}. Press Ctrl-C to stop."));
     for (server, (peer, port)) in servers.iter().zip(peers.iter().zip(http)) {
-        let (n, process) = (server.n, server.process.id());
-        let etcd = etcd.get(usize::from(n) - 1).map(|port| format!("  etcd clients: 127.0.0.1:{port}"));
+        let id = server.id;
+        let process = server.process.id();
+        let etcd = etcd.get(usize::from(id) - 1).map(|port| format!("  etcd clients: 127.0.0.1:{port}"));
         print_line(&format!(
-            "  s{n}  http://127.0.0.1:{port}  servers and kv: 127.0.0.1:{peer}{}  process {process}",
+            "  s{id}  http://127.0.0.1:{port}  servers and kv: 127.0.0.1:{peer}{}  process {process}",
             etcd.unwrap_or_default()
         ));
     }
-    let moved = |ports: &[u16], first: u16| ports.iter().zip(first..).any(|(port, wanted)| *port != wanted);
-    if moved(peers, options.peers) || moved(http, options.http) || moved(etcd, options.etcd) {
+    let has_moved =
+        |ports: &[u16], first: u16| ports.iter().zip(first..).any(|(port, expected)| *port != expected);
+    if has_moved(peers, options.peers) || has_moved(http, options.http) || has_moved(etcd, options.etcd) {
         print_line("Some ports were already in use, so different ones were chosen.");
     }
 }
@@ -287,11 +295,11 @@ fn print_banner(options: &Options, servers: &[Server], peers: &[u16], http: &[u1
 fn announce_leader(http: Vec<u16>) {
     // The thread runs until there is a leader or the program exits.
     thread::spawn(move || {
-        let ready = |port: &&u16| {
+        let is_ready = |port: &&u16| {
             health::get(&format!("127.0.0.1:{port}"), "/readyz", None).is_ok_and(|(status, _)| status == 200)
         };
         loop {
-            if let Some(port) = http.iter().find(ready) {
+            if let Some(port) = http.iter().find(is_ready) {
                 let kv = invocation("kv");
                 return print_line(&format!(
                     "Ready. Try: {kv} put greeting hello, or: curl localhost:{port}/kv/greeting"

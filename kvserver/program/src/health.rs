@@ -15,19 +15,19 @@ use tokio::net::TcpStream;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
-    let plan = settings.plan().map_err(Failure::usage)?;
+    let plan = settings.plan().map_err(Failure::usage_all)?;
     let (address, tls) = match (plan.sockets.health, plan.sockets.http) {
-        (Some(socket), _) => (socket.place.address, None),
-        (None, Some(socket)) => (socket.place.address, plan.tls.map(|tls| (tls, plan.server.me))),
+        (Some(socket), _) => (socket.listen_address.address, None),
+        (None, Some(socket)) => (socket.listen_address.address, plan.tls.map(|tls| (tls, plan.server.me))),
         (None, None) => {
-            let why = "cannot check the server over HTTP, because api.listen and health.listen are off";
-            return Err(Failure::usage(vec![why.to_owned()]));
+            let reason = "cannot check the server over HTTP, because api.listen and health.listen are off";
+            return Err(Failure::usage(reason));
         }
     };
     match get(&address, if ready { "/readyz" } else { "/livez" }, tls) {
         Ok((200, _)) => Ok(()),
-        Ok((_, why)) => Err(Failure::failed(format!("the server at {address} reports: {}", why.trim()))),
-        Err(why) => Err(Failure::failed(format!("no response from {address}: {why}"))),
+        Ok((_, body)) => Err(Failure::failed(format!("the server at {address} reports: {}", body.trim()))),
+        Err(error) => Err(Failure::failed(format!("no response from {address}: {error}"))),
     }
 }
 
@@ -40,8 +40,7 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
     if address.ip().is_unspecified() {
         address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), address.port());
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let answered = runtime.block_on(async {
+    let result = labrpc::real::run(async {
         tokio::time::timeout(TIMEOUT, async {
             let socket = TcpStream::connect(address).await?;
             match tls {
@@ -51,10 +50,10 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
             }
         })
         .await
-    });
-    let answer = answered.map_err(|_| io::Error::new(ErrorKind::TimedOut, "request timed out"))??;
-    let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
-    let (Some(status), Some((_, body))) = (status, answer.split_once("\r\n\r\n")) else {
+    })?;
+    let response = result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "request timed out"))??;
+    let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
+    let (Some(status), Some((_, body))) = (status, response.split_once("\r\n\r\n")) else {
         return Err(io::Error::new(ErrorKind::InvalidData, "not an HTTP response"));
     };
     Ok((status, body.to_owned()))
@@ -63,7 +62,7 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
 /// Sends the request and reads the response. With HTTP/1.0, the response ends when the connection is closed.
 async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, path: &str) -> io::Result<String> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes()).await?;
-    let mut answer = String::new();
-    stream.take(1 << 20).read_to_string(&mut answer).await?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.take(1 << 20).read_to_string(&mut response).await?;
+    Ok(response)
 }

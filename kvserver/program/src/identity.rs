@@ -29,37 +29,39 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Creates this server's identity. `settings` must have been checked.
 pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let folder = settings.identity_folder();
-    let failed = |why: io::Error| {
-        Failure::failed(format!("cannot store the certificates in {}: {why}", folder.display()))
+    let to_failure = |error: io::Error| {
+        Failure::failed(format!("cannot store the certificates in {}: {error}", folder.display()))
     };
-    let part = folder.with_extension("part");
+    let staging = folder.with_extension("part");
     // This comes first, so that an unusable directory does not use up the token.
-    create_private_folder(&part).map_err(failed)?;
-    let (mut id, mut name) = (settings.text("id").to_owned(), settings.text("cluster.name").to_owned());
+    create_private_folder(&staging).map_err(to_failure)?;
+    let mut id = settings.text("id").to_owned();
+    let mut name = settings.text("cluster.name").to_owned();
     let mut address = settings.text("cluster.address").to_owned();
     if let Ok(token) = settings.text("cluster.token").parse() {
-        let wanted = values::find(&id, &Default::default());
-        let enrolled = enroll(&token, wanted, &values::split_list(settings.text("cluster.join")));
-        let (enrollment, own) = enrolled.inspect_err(|_| drop(fs::remove_dir(&part)))?;
-        write_new(&part.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(failed)?;
-        write_new(&part.join("ca.pem"), &enrollment.authority, false).map_err(failed)?;
+        let requested_id = values::find(&id, &Default::default());
+        let result = enroll(&token, requested_id, &values::split_list(settings.text("cluster.join")));
+        let (enrollment, local_ip) = result.inspect_err(|_| drop(fs::remove_dir(&staging)))?;
+        write_new(&staging.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(to_failure)?;
+        write_new(&staging.join("ca.pem"), &enrollment.authority, false).map_err(to_failure)?;
         (id, name) = (enrollment.server.to_string(), enrollment.cluster);
         if address.is_empty() {
-            address = SocketAddr::new(own, DEFAULT_PORT).to_string();
+            address = SocketAddr::new(local_ip, DEFAULT_PORT).to_string();
         }
     } else {
-        certificates::make(&part, &[], current_year()).map_err(failed)?;
+        certificates::make(&staging, &[], current_year()).map_err(to_failure)?;
     }
     let id = values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
     // JSON strings are valid YAML. Without `join`, a restart before the first contact would found a new cluster.
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let quote = |text: &str| serde_json::Value::from(text).to_string();
     let cluster = [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
     let cluster = cluster.iter().filter(|(_, value)| !value.is_empty());
-    let cluster: String = cluster.map(|(name, value)| format!("  {name}: {}\n", quoted(value))).collect();
-    write_new(&part.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false).map_err(failed)?;
+    let cluster: String = cluster.map(|(name, value)| format!("  {name}: {}\n", quote(value))).collect();
+    write_new(&staging.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false)
+        .map_err(to_failure)?;
     let sync = |folder: &Path| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
     let data = folder.parent().unwrap_or(&folder);
-    sync(&part).and_then(|()| fs::rename(&part, &folder)).and_then(|()| sync(data)).map_err(failed)
+    sync(&staging).and_then(|()| fs::rename(&staging, &folder)).and_then(|()| sync(data)).map_err(to_failure)
 }
 
 fn create_private_folder(folder: &Path) -> io::Result<()> {
@@ -78,27 +80,28 @@ fn enroll(
 ) -> Result<(Enrollment, IpAddr), Failure> {
     let mut attempt = [0; 16];
     getrandom::fill(&mut attempt)
-        .map_err(|why| Failure::failed(format!("cannot generate random numbers: {why}")))?;
+        .map_err(|error| Failure::failed(format!("cannot generate random numbers: {error}")))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|why| Failure::failed(format!("cannot start the runtime: {why}")))?.block_on(async {
-        let end = Instant::now() + ENROLLMENT_TIMEOUT;
+    runtime.map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?.block_on(async {
+        let deadline = Instant::now() + ENROLLMENT_TIMEOUT;
         loop {
-            let (mut reasons, mut is_final) = (Vec::new(), true);
+            let mut reasons = Vec::new();
+            let mut is_final = true;
             for server in servers {
-                let enrolled = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt, id)).await;
-                match enrolled.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-                    Ok(enrolled) => return Ok(enrolled),
-                    Err(why) => {
-                        is_final &= why.kind() == ErrorKind::PermissionDenied;
-                        reasons.push(format!("cannot join through {server}: {why}"));
+                let result = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt, id)).await;
+                match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+                    Ok(result) => return Ok(result),
+                    Err(error) => {
+                        is_final &= error.kind() == ErrorKind::PermissionDenied;
+                        reasons.push(format!("cannot join through {server}: {error}"));
                     }
                 }
             }
             if is_final {
-                return Err(Failure::usage(reasons));
+                return Err(Failure::usage_all(reasons));
             }
-            if Instant::now() >= end {
-                return Err(Failure(1, reasons));
+            if Instant::now() >= deadline {
+                return Err(Failure { exit_code: 1, messages: reasons });
             }
             sleep(RETRY_DELAY).await;
         }
@@ -117,15 +120,14 @@ impl Certificates {
     /// Returns `None` if the server does not have the key of its CA.
     pub(crate) fn new(settings: &Settings) -> Option<Certificates> {
         if !settings.has_identity() {
-            let path = |name| Some(settings.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
             let files = Files {
-                authority: path("security.authority")?,
-                certificate: path("security.certificate")?,
-                key: path("security.key")?,
+                authority: settings.path("security.authority")?,
+                certificate: settings.path("security.certificate")?,
+                key: settings.path("security.key")?,
             };
             return Some(Certificates::Provided(IssuerFiles {
                 files,
-                authority_key: path("security.authority-key")?,
+                authority_key: settings.path("security.authority-key")?,
             }));
         }
         let names = ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"];
@@ -160,10 +162,10 @@ impl Certificates {
 
     /// Updates the certificates now, and then every minute. New connections use them without a restart.
     pub(crate) fn keep_current(self) -> Result<(), Failure> {
-        let failed = |why| Failure::failed(format!("cannot issue this server's certificates: {why}"));
+        let to_failure = |error| Failure::failed(format!("cannot issue this server's certificates: {error}"));
         // What is wrong with an operator's files is reported when the settings are checked.
         if let (Err(error), Certificates::Managed { .. }) = (self.update(), &self) {
-            return Err(failed(error));
+            return Err(to_failure(error));
         }
         let renew = move || {
             let mut had_failed = false;
@@ -176,6 +178,6 @@ impl Certificates {
                 had_failed = result.is_err();
             }
         };
-        thread::Builder::new().name("certificates".to_owned()).spawn(renew).map(drop).map_err(failed)
+        thread::Builder::new().name("certificates".to_owned()).spawn(renew).map(drop).map_err(to_failure)
     }
 }

@@ -18,24 +18,33 @@ mod sockets;
 mod stop;
 mod system;
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 /// A server allocates memory for every message and command. This allocator is faster for that workload.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The reason for an early exit: the exit code and the error messages.
-struct Failure(u8, Vec<String>);
+/// The reason for an early exit.
+struct Failure {
+    exit_code: u8,
+    messages: Vec<String>,
+}
 
 impl Failure {
     /// An error in the settings.
-    fn usage(sentences: Vec<String>) -> Failure {
-        Failure(2, sentences)
+    fn usage(error: impl Display) -> Failure {
+        Failure::usage_all(vec![format!("{error:#}")])
+    }
+
+    /// Several errors in the settings.
+    fn usage_all(messages: Vec<String>) -> Failure {
+        Failure { exit_code: 2, messages }
     }
 
     /// A failure that is not caused by the settings.
-    fn failed(sentence: impl Into<String>) -> Failure {
-        Failure(1, vec![sentence.into()])
+    fn failed(message: impl Into<String>) -> Failure {
+        Failure { exit_code: 1, messages: vec![message.into()] }
     }
 }
 
@@ -43,9 +52,9 @@ impl Failure {
 pub fn main() -> ExitCode {
     match cli::run() {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure(code, sentences)) => {
-            sentences.iter().for_each(|sentence| log::error(sentence));
-            ExitCode::from(code)
+        Err(Failure { exit_code, messages }) => {
+            messages.iter().for_each(|message| log::error(message));
+            ExitCode::from(exit_code)
         }
     }
 }

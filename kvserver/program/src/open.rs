@@ -48,29 +48,36 @@ impl Listeners {
 /// alive. Returns `None` if the program is stopped first.
 pub(crate) fn open(
     plan: &Plan,
-    to_us: &Sender<Event>,
+    sender: &Sender<Event>,
     events: &Receiver<Event>,
 ) -> Result<Option<Listeners>, Failure> {
     for socket in plan.sockets.all() {
-        let (socket, to_us) = (socket.clone(), to_us.clone());
+        let socket = socket.clone();
+        let sender = sender.clone();
         // Name resolution can block, and must not delay shutdown.
         thread::spawn(move || {
-            let opened = socket.listen();
-            to_us.send(Event::Opened(socket, opened))
+            let result = socket.listen();
+            sender.send(Event::Opened(socket, result))
         });
     }
-    let (mut cluster, mut http, mut health, mut etcd) = (None, None, None, None);
+    let mut cluster = None;
+    let mut http = None;
+    let mut health = None;
+    let mut etcd = None;
     for _ in plan.sockets.all() {
-        let Ok(Event::Opened(Socket { name, place, .. }, opened)) = events.recv() else { return Ok(None) };
-        let socket = opened?;
-        let of_health = plan.sockets.health.as_ref().is_some_and(|health| health.name == name);
+        let Ok(Event::Opened(Socket { name, listen_address, .. }, result)) = events.recv() else {
+            return Ok(None);
+        };
+        let socket = result?;
+        let is_health = plan.sockets.health.as_ref().is_some_and(|health| health.name == name);
         if name == plan.sockets.cluster.name {
-            let mut at = socket.local_addr().map_err(|why| Failure::failed(format!("{name}: {why}")))?;
+            let mut local_address =
+                socket.local_addr().map_err(|error| Failure::failed(format!("{name}: {error}")))?;
             // The server reopens this socket, so with port 0 it may get a different port.
-            if place.address.ends_with(":0") {
-                at.set_port(0);
+            if listen_address.address.ends_with(":0") {
+                local_address.set_port(0);
             }
-            cluster = Some(at);
+            cluster = Some(local_address);
             continue;
         }
         if plan.sockets.etcd.as_ref().is_some_and(|etcd| etcd.name == name) {
@@ -78,15 +85,16 @@ pub(crate) fn open(
             continue;
         }
         let options = ServerOptions {
-            place: Some(place),
-            tls: plan.tls.clone().filter(|_| !of_health),
+            listen_address: Some(listen_address),
+            tls: plan.tls.clone().filter(|_| !is_health),
             hosts: plan.hosts.clone(),
-            only_health: of_health,
+            only_health: is_health,
             limits: plan.limits.clone(),
         };
         let server = HttpServer::open_early(socket, options);
-        let server = server.map_err(|why| Failure::failed(format!("cannot start the HTTP server: {why}")))?;
-        *(if of_health { &mut health } else { &mut http }) = Some(server);
+        let server =
+            server.map_err(|error| Failure::failed(format!("cannot start the HTTP server: {error}")))?;
+        *(if is_health { &mut health } else { &mut http }) = Some(server);
     }
     Ok(cluster.map(|cluster| Listeners { cluster, http, health, etcd, encrypted: plan.tls.is_some() }))
 }

@@ -59,20 +59,20 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
 }
 
 pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Result<(), Failure> {
-    let settings = settings.offline_settings().map_err(|why| Failure::usage(vec![why]))?;
+    let settings = settings.offline_settings().map_err(Failure::usage)?;
     let me = settings.me;
-    let shown = if file == Path::new("-") {
+    let description = if file == Path::new("-") {
         "the backup from standard input".to_owned()
     } else {
         file.display().to_string()
     };
     let data = open(file, bump_revision)
-        .map_err(|why| Failure::usage(vec![format!("cannot restore {shown}: {why}")]))?;
+        .map_err(|error| Failure::usage(format!("cannot restore {description}: {error}")))?;
     let keys = kv_node::restore(&settings, data)
-        .map_err(|why| Failure::failed(format!("cannot restore {shown}: {why}")))?;
+        .map_err(|error| Failure::failed(format!("cannot restore {description}: {error}")))?;
     let others: Vec<String> =
         settings.members.keys().filter(|server| **server != me).map(ToString::to_string).collect();
-    let next = if others.is_empty() {
+    let next_step = if others.is_empty() {
         format!("Start {me}. To add servers, start each with an empty data directory and `--cluster-join`.")
     } else {
         format!(
@@ -81,6 +81,6 @@ pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Res
         )
     };
     // The reader may have closed standard output.
-    let _ = writeln!(io::stdout(), "restored {keys} {}. {next}", if keys == 1 { "key" } else { "keys" });
+    let _ = writeln!(io::stdout(), "restored {keys} {}. {next_step}", if keys == 1 { "key" } else { "keys" });
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(crate) fn main(
 ) -> Result<(), Failure> {
     let mut settings = load()?;
     if settings.needs_identity() {
-        settings.plan().map_err(Failure::usage)?;
+        settings.plan().map_err(Failure::usage_all)?;
         identity::create(&settings)?;
         settings = load()?;
     }
@@ -33,61 +33,66 @@ pub(crate) fn main(
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
         let _ = std::fs::write(settings.identity_folder().with_file_name("servers"), format!("{address}\n"));
     }
-    let plan = settings.plan().map_err(Failure::usage)?;
+    let plan = settings.plan().map_err(Failure::usage_all)?;
     let mut log = log::start(&plan.log)?;
-    let served = serve(plan, until_stdin_closes);
-    served.inspect_err(|why| log.log_failure(why))
+    let result = serve(plan, until_stdin_closes);
+    result.inspect_err(|error| log.log_failure(error))
 }
 
 fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
-    let (connections, files) = system::reserve_connections(plan.limits.connections);
+    let (connections, file_limit_warning) = system::reserve_connections(plan.limits.connections);
     plan.limits.connections = connections;
-    plan.warnings.iter().chain(&files).for_each(|warning| tracing::warn!("{warning}"));
+    plan.warnings.iter().chain(&file_limit_warning).for_each(|warning| tracing::warn!("{warning}"));
     if let Some(name) = &plan.alias {
         tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
     }
-    let (to_us, events) = mpsc::channel();
-    let to_end = to_us.clone();
+    let (sender, events) = mpsc::channel();
+    let signal_sender = sender.clone();
     // If the receiver is gone, the program is already exiting.
-    stop::on_signal(move || drop(to_end.send(Event::Shutdown)));
+    stop::on_signal(move || drop(signal_sender.send(Event::Shutdown)));
     if until_stdin_closes {
-        let to_end = to_us.clone();
+        let stdin_sender = sender.clone();
         thread::spawn(move || {
-            let mut nothing = [0; 64];
-            while io::stdin().lock().read(&mut nothing).is_ok_and(|count| count > 0) {}
-            to_end.send(Event::Shutdown)
+            let mut buffer = [0; 64];
+            while io::stdin().lock().read(&mut buffer).is_ok_and(|count| count > 0) {}
+            stdin_sender.send(Event::Shutdown)
         });
     }
     // Open the sockets first, so nothing is written to disk if a port is in use.
-    let Some(mut listeners) = open(&plan, &to_us, &events)? else { return Ok(()) };
+    let Some(mut listeners) = open(&plan, &sender, &events)? else { return Ok(()) };
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
-    let closed = http.and_then(|server| system::container_warning(server.address()));
-    closed.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let Plan { server: mut settings, http_addresses: places, tls, sockets, .. } = plan;
-    let (me, data) = (settings.me, settings.data.display().to_string());
+    let container_warning = http.and_then(|server| system::container_warning(server.address()));
+    container_warning.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let Plan { server: mut settings, http_addresses, tls, sockets, .. } = plan;
+    let me = settings.me;
+    let data = settings.data.display().to_string();
     settings.listen = listeners.cluster.to_string();
-    let node = Node::start(settings).map_err(|why| Failure::failed(format!("{me} cannot start: {why}")))?;
-    let follow = sockets.cluster.place.watch_dns(vec![node.address()], node.sockets());
-    follow.map_err(|why| Failure::failed(format!("cannot start a thread: {why}")))?;
-    if let (Some(socket), Some(place)) = (&listeners.etcd, &sockets.etcd) {
+    let node =
+        Node::start(settings).map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
+    let watching = sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
+    watching.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
+    if let (Some(socket), Some(setting)) = (&listeners.etcd, &sockets.etcd) {
         let opened = socket.try_clone().and_then(|socket| Ok((socket.local_addr()?, socket)));
-        let (at, socket) = opened.map_err(|why| Failure::failed(format!("{}: {why}", place.name)))?;
+        let (address, socket) =
+            opened.map_err(|error| Failure::failed(format!("{}: {error}", setting.name)))?;
         // This fails if the server has already stopped.
         let _ = node.etcd_sockets().send(socket);
-        let follow = place.place.clone().watch_dns(vec![at], node.etcd_sockets());
-        follow.map_err(|why| Failure::failed(format!("cannot start a thread: {why}")))?;
+        let watching = setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
+        watching.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     }
     let handle = node.handle();
     let sessions: Sessions = Arc::new(move |client: Client| {
         let handle = handle.clone();
         Forwarder::with(move |_, request| {
-            let (handle, client) = (handle.clone(), client.clone());
+            let handle = handle.clone();
+            let client = client.clone();
             Box::pin(async move { handle.call_for(client, request).await })
         })
     });
-    let (server, sessions) = (sessions(Client::SERVER), Some(sessions));
-    let backend = Backend { node: server, sessions, metrics: node.metrics(), places, tls };
+    let server = sessions(Client::SERVER);
+    let sessions = Some(sessions);
+    let backend = Backend { node: server, sessions, metrics: node.metrics(), http_addresses, tls };
     listeners.http_servers().for_each(|server| server.set_backend(backend.clone()));
 
     // The reader may have closed standard output.
@@ -105,26 +110,26 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     thread::spawn(move || {
         // A second signal cuts the wait short.
         let _ = events.recv_timeout(SHUTDOWN_TIMEOUT);
-        let sentence = format!(
+        let message = format!(
             "{me} did not shut down cleanly in time and is exiting now. Acknowledged writes are on disk"
         );
-        log::error(&sentence);
+        log::error(&message);
         std::process::exit(1)
     });
     // The port closes once the server has dropped its copy of the socket, too.
     drop(listeners.etcd.take());
     listeners.http.into_iter().chain(listeners.health).for_each(HttpServer::stop);
-    node.stop().map_err(|why| Failure::failed(format!("{me} failed: {why}")))
+    node.stop().map_err(|error| Failure::failed(format!("{me} failed: {error}")))
 }
 
 /// Notifies systemd that the server is ready or stopping.
-fn notify(listens: bool) {
+fn notify(is_ready: bool) {
     #[cfg(target_os = "linux")]
     {
-        let state = if listens { sd_notify::NotifyState::Ready } else { sd_notify::NotifyState::Stopping };
+        let state = if is_ready { sd_notify::NotifyState::Ready } else { sd_notify::NotifyState::Stopping };
         // This has no effect without systemd.
         let _ = sd_notify::notify(&[state]);
     }
     #[cfg(not(target_os = "linux"))]
-    let _ = listens;
+    let _ = is_ready;
 }

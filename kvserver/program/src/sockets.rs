@@ -23,7 +23,7 @@ const PORT_IN_USE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Socket {
     /// The name of the setting.
     pub(crate) name: &'static str,
-    pub(crate) place: ListenAddress,
+    pub(crate) listen_address: ListenAddress,
     /// Whether clients can change keys without a certificate.
     pub(crate) unprotected: bool,
 }
@@ -43,39 +43,40 @@ pub(crate) enum SocketError {
 impl Socket {
     /// Resolves the address. Returns the result and an optional warning. Blocks while a name is being resolved.
     pub(crate) fn resolve(&self) -> Result<(Vec<SocketAddr>, Option<String>), SocketError> {
-        let Socket { name, place: ListenAddress { address, .. }, unprotected: open } = self;
-        let found = self.place.resolve().map_err(|why| match why.kind() {
+        let Socket { name, listen_address: ListenAddress { address, .. }, unprotected } = self;
+        let addresses = self.listen_address.resolve().map_err(|error| match error.kind() {
             ErrorKind::PermissionDenied => SocketError::Invalid(format!(
                 "{name} is {address}, which other machines can reach. They could read and change every key. \
                  Use TLS (--security-auto, or `kv tls init`), or allow this with \
                  --security-unprotected if the network is trusted"
             )),
             _ => SocketError::Unavailable(format!(
-                "{name} is {address}, but the host name cannot be resolved yet ({why})"
+                "{name} is {address}, but the host name cannot be resolved yet ({error})"
             )),
         })?;
-        let reached = *open && found.iter().any(|one| !one.ip().is_loopback());
-        let warning = reached.then(|| {
+        let is_exposed = *unprotected && addresses.iter().any(|address| !address.ip().is_loopback());
+        let warning = is_exposed.then(|| {
             format!(
                 "{name} is {address}: anyone who can reach it can read and change every key, and \
                 traffic is not encrypted"
             )
         });
-        Ok((found, warning))
+        Ok((addresses, warning))
     }
 
     fn try_to_listen(&self) -> Result<(TcpListener, Option<String>), SocketError> {
-        let (found, warning) = self.resolve()?;
-        let socket = TcpListener::bind(&found[..]).map_err(|why| {
-            let (name, address) = (self.name, &self.place.address);
-            match why.kind() {
+        let (addresses, warning) = self.resolve()?;
+        let socket = TcpListener::bind(&addresses[..]).map_err(|error| {
+            let name = self.name;
+            let address = &self.listen_address.address;
+            match error.kind() {
                 ErrorKind::AddrNotAvailable => SocketError::Unavailable(format!(
                     "{name} is {address}, but this machine does not have that address yet"
                 )),
                 ErrorKind::AddrInUse => {
-                    SocketError::InUse(format!("cannot listen on {address} ({name}): {why}"))
+                    SocketError::InUse(format!("cannot listen on {address} ({name}): {error}"))
                 }
-                _ => SocketError::Denied(format!("cannot listen on {address} ({name}): {why}")),
+                _ => SocketError::Denied(format!("cannot listen on {address} ({name}): {error}")),
             }
         })?;
         Ok((socket, warning))
@@ -83,27 +84,28 @@ impl Socket {
 
     /// Opens the socket as soon as possible.
     pub(crate) fn listen(&self) -> Result<TcpListener, Failure> {
-        let (begin, mut told) = (Instant::now(), String::new());
+        let start = Instant::now();
+        let mut last_warning = String::new();
         loop {
-            let why = match self.try_to_listen() {
+            let reason = match self.try_to_listen() {
                 Ok((socket, warning)) => {
                     // For an IP address, the warning has already been logged.
                     warning
-                        .filter(|_| self.place.is_host_name())
+                        .filter(|_| self.listen_address.is_host_name())
                         .iter()
                         .for_each(|warning| tracing::warn!("{warning}"));
                     return Ok(socket);
                 }
-                Err(SocketError::Invalid(why)) => return Err(Failure::usage(vec![why])),
-                Err(SocketError::Denied(why)) => return Err(Failure::failed(why)),
-                Err(SocketError::InUse(why)) if begin.elapsed() >= PORT_IN_USE_TIMEOUT => {
-                    return Err(Failure::failed(why));
+                Err(SocketError::Invalid(reason)) => return Err(Failure::usage(reason)),
+                Err(SocketError::Denied(reason)) => return Err(Failure::failed(reason)),
+                Err(SocketError::InUse(reason)) if start.elapsed() >= PORT_IN_USE_TIMEOUT => {
+                    return Err(Failure::failed(reason));
                 }
-                Err(SocketError::InUse(why) | SocketError::Unavailable(why)) => why,
+                Err(SocketError::InUse(reason) | SocketError::Unavailable(reason)) => reason,
             };
-            if told != why {
-                tracing::warn!("{why}; waiting for it to become available");
-                told = why;
+            if last_warning != reason {
+                tracing::warn!("{reason}; waiting for it to become available");
+                last_warning = reason;
             }
             thread::sleep(RETRY_DELAY);
         }

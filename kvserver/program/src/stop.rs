@@ -1,6 +1,6 @@
 //! Handles shutdown requests: Ctrl-C, SIGTERM, or a closed terminal.
 
-/// Calls `wanted` on each shutdown request.
-pub(crate) fn on_signal(wanted: impl Fn() + Send + 'static) {
-    ctrlc::set_handler(wanted).expect("no other handler has been set");
+/// Calls `handler` on each shutdown request.
+pub(crate) fn on_signal(handler: impl Fn() + Send + 'static) {
+    ctrlc::set_handler(handler).expect("no other handler has been set");
 }

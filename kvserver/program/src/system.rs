@@ -7,31 +7,31 @@ use std::path::Path;
 /// The file descriptors that a server needs in addition to its HTTP connections: for its disk, peers and clients.
 const RESERVED_FILES: usize = 1_000;
 
-/// Raises the open file limit to allow `wanted` HTTP connections, plus the same number for health checks. Returns the
-/// number of connections that the limit allows, and a warning if that is fewer than `wanted`. A server that cannot open
-/// its next log file would have to stop.
-pub(crate) fn reserve_connections(wanted: usize) -> (usize, Option<String>) {
-    let files = raise_file_limit(2 * wanted + RESERVED_FILES);
-    if files >= 2 * wanted + RESERVED_FILES {
-        return (wanted, None);
+/// Raises the open file limit to allow `requested` HTTP connections, plus the same number for health checks.
+/// Returns the number of connections that the limit allows, and a warning if that is fewer than `requested`.
+/// A server that cannot open its next log file would have to stop.
+pub(crate) fn reserve_connections(requested: usize) -> (usize, Option<String>) {
+    let files = raise_file_limit(2 * requested + RESERVED_FILES);
+    if files >= 2 * requested + RESERVED_FILES {
+        return (requested, None);
     }
-    let connections = wanted.min(files / 4).max(1);
+    let connections = requested.min(files / 4).max(1);
     let warning = format!(
-        "the limit of {files} open files is too low for {wanted} HTTP connections (api.max-connections), so \
+        "the limit of {files} open files is too low for {requested} HTTP connections (api.max-connections), so \
          only {connections} are allowed. Raise the limit with `ulimit -n` or LimitNOFILE in systemd"
     );
     (connections, Some(warning))
 }
 
-/// Raises the open file limit to at least `wanted` if possible. Returns the resulting limit.
+/// Raises the open file limit to at least `requested` if possible. Returns the resulting limit.
 #[cfg(unix)]
-fn raise_file_limit(wanted: usize) -> usize {
+fn raise_file_limit(requested: usize) -> usize {
     use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
     let Ok((soft, hard)) = getrlimit(RLIMIT_NOFILE) else { return usize::MAX };
-    let enough = wanted as u64;
+    let needed = requested as u64;
     // Some systems report an unlimited hard limit but reject that value.
-    let more = [hard, hard.min(enough)].into_iter().filter(|_| soft < enough);
-    let raised = more.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard).is_ok());
+    let candidates = [hard, hard.min(needed)].into_iter().filter(|_| soft < needed);
+    let raised = candidates.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard).is_ok());
     usize::try_from(raised.unwrap_or(soft)).unwrap_or(usize::MAX)
 }
 

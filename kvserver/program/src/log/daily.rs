@@ -48,8 +48,8 @@ impl DailyLog {
 
 impl Write for DailyLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let written = self.try_write(line);
-        if let Err(why) = &written
+        let result = self.try_write(line);
+        if let Err(error) = &result
             && !self.failed
         {
             let folder = self.folder.display();
@@ -57,10 +57,10 @@ impl Write for DailyLog {
             let priority = priority(Level::ERROR);
             let _ = writeln!(
                 io::stderr(),
-                "{priority}cannot write the log to {folder}: {why}. Logging continues on standard error"
+                "{priority}cannot write the log to {folder}: {error}. Logging continues on standard error"
             );
         }
-        self.failed = written.is_err();
+        self.failed = result.is_err();
         // Report success, because the caller cannot handle the error.
         Ok(line.len())
     }

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use tracing::Level;
 
 /// Whether standard error is connected to the journal rather than to a terminal or a file.
-static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| stream().is_some_and(|ours| ours == journal_stream()));
+static IS_JOURNAL: LazyLock<bool> =
+    LazyLock::new(|| stream().is_some_and(|stream| stream == journal_stream()));
 
 /// Returns the line prefix for this log level.
 pub(super) fn priority(level: Level) -> &'static str {
@@ -28,8 +29,8 @@ fn journal_stream() -> String {
 fn stream() -> Option<String> {
     use std::os::fd::AsFd;
     use std::os::unix::fs::MetadataExt;
-    let own = std::io::stderr().as_fd().try_clone_to_owned().ok()?;
-    let file = std::fs::File::from(own).metadata().ok()?;
+    let descriptor = std::io::stderr().as_fd().try_clone_to_owned().ok()?;
+    let file = std::fs::File::from(descriptor).metadata().ok()?;
     Some(format!("{}:{}", file.dev(), file.ino()))
 }
 

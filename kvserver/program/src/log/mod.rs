@@ -41,15 +41,15 @@ pub(crate) struct Log {
 
 impl Log {
     /// Writes the exit reason to the log directory. The program prints it to standard error separately.
-    pub(crate) fn log_failure(&mut self, Failure(_, sentences): &Failure) {
+    pub(crate) fn log_failure(&mut self, Failure { messages, .. }: &Failure) {
         let Some((file, _)) = &mut self.file else { return };
-        for sentence in sentences {
+        for message in messages {
             let line = if self.json {
                 let mut line = JsonLine::new(Level::ERROR);
-                line.0.insert("message".to_owned(), sentence.as_str().into());
+                line.add("message", message.as_str().into());
                 line.finish()
             } else {
-                format!("{} ERROR {sentence}\n", now())
+                format!("{} ERROR {message}\n", now())
             };
             // Write errors are reported by `DailyLog`.
             let _ = file.write_all(line.as_bytes());
@@ -58,8 +58,8 @@ impl Log {
 }
 
 /// Prints an error message.
-pub(crate) fn error(sentence: &str) {
-    eprintln!("{}error: {sentence}", journal::priority(Level::ERROR));
+pub(crate) fn error(message: &str) {
+    eprintln!("{}error: {message}", journal::priority(Level::ERROR));
 }
 
 fn now() -> impl fmt::Display {
@@ -69,13 +69,15 @@ fn now() -> impl fmt::Display {
 /// Starts logging with these settings.
 pub(crate) fn start(Settings { level, folder, json, audit }: &Settings) -> Result<Log, Failure> {
     let open = |(folder, days): &(PathBuf, usize)| {
-        daily::open(folder.clone(), *days)
-            .map_err(|why| Failure::failed(format!("cannot write the log to {}: {why}", folder.display())))
+        daily::open(folder.clone(), *days).map_err(|error| {
+            Failure::failed(format!("cannot write the log to {}: {error}", folder.display()))
+        })
     };
-    let (level, files) = (*level, folder.as_ref().map(open).transpose()?);
+    let level = *level;
+    let files = folder.as_ref().map(open).transpose()?;
     // The RPC library logs every call, which is only useful when debugging the library itself.
-    let calls = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
-    let filter = Targets::new().with_default(level).with_target("tarpc", calls);
+    let rpc_level = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
+    let filter = Targets::new().with_default(level).with_target("tarpc", rpc_level);
     let filter = filter.with_target("audit", if *audit { LevelFilter::INFO } else { level });
     let lines = LineLayer { file: files.as_ref().map(|(file, _)| file.clone()), json: *json };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
@@ -91,7 +93,7 @@ struct LineLayer {
 /// What the log keeps of an open span.
 struct OpenSpan {
     fields: JsonLine,
-    began: Instant,
+    opened_at: Instant,
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
@@ -104,18 +106,19 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
         else {
             return;
         };
-        let mut fields = JsonLine(Map::new());
+        let mut fields = JsonLine { fields: Map::new() };
         attributes.record(&mut fields);
-        span.extensions_mut().insert(OpenSpan { fields, began: Instant::now() });
+        span.extensions_mut().insert(OpenSpan { fields, opened_at: Instant::now() });
     }
 
     fn on_close(&self, id: Id, context: Context<'_, S>) {
         let Some(span) = context.span(&id) else { return };
-        let Some(OpenSpan { fields, began }) = span.extensions_mut().remove() else { return };
-        let (metadata, duration) = (span.metadata(), began.elapsed());
+        let Some(OpenSpan { fields, opened_at }) = span.extensions_mut().remove() else { return };
+        let metadata = span.metadata();
+        let duration = opened_at.elapsed();
         self.write(metadata.level(), |line| {
             line.add("message", format!("{} ended", metadata.name()).into());
-            fields.0.iter().for_each(|(name, value)| line.add(name, value.clone()));
+            fields.fields.iter().for_each(|(name, value)| line.add(name, value.clone()));
             line.add("duration_us", (duration.as_micros() as u64).into());
         });
     }
@@ -158,53 +161,58 @@ impl LogLine for Line {
     fn add(&mut self, name: &str, value: Value) {
         // Escape control characters in untrusted values.
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let value = value.chars().flat_map(|letter| {
-            let steers = letter.is_control();
-            letter.escape_default().take(if steers { 10 } else { 0 }).chain((!steers).then_some(letter))
+        let value = value.chars().flat_map(|character| {
+            let is_control = character.is_control();
+            character
+                .escape_default()
+                .take(if is_control { 10 } else { 0 })
+                .chain((!is_control).then_some(character))
         });
         let value: String = value.collect();
-        let written = match name {
+        let result = match name {
             "message" => write!(self.0, " {value}"),
             name => write!(self.0, " {name}={value}"),
         };
-        written.expect("writing to a string cannot fail");
+        result.expect("writing to a string cannot fail");
     }
 }
 
 /// An event as a JSON object: `time`, `level`, `message`, and the fields of the event.
-struct JsonLine(Map<String, Value>);
+struct JsonLine {
+    fields: Map<String, Value>,
+}
 
 impl JsonLine {
     fn new(level: Level) -> JsonLine {
-        let known = [("time", now().to_string()), ("level", level.to_string())];
-        JsonLine(known.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect())
+        let fields = [("time", now().to_string()), ("level", level.to_string())];
+        JsonLine { fields: fields.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect() }
     }
 
     fn finish(self) -> String {
-        Value::Object(self.0).to_string() + "\n"
+        Value::Object(self.fields).to_string() + "\n"
     }
 }
 
 impl LogLine for JsonLine {
     fn add(&mut self, name: &str, value: Value) {
-        self.0.insert(name.to_owned(), value);
+        self.fields.insert(name.to_owned(), value);
     }
 }
 
 impl Visit for JsonLine {
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.0.insert(field.name().to_owned(), value.into());
+        self.add(field.name(), value.into());
     }
 
     fn record_i64(&mut self, field: &Field, value: i64) {
-        self.0.insert(field.name().to_owned(), value.into());
+        self.add(field.name(), value.into());
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.0.insert(field.name().to_owned(), value.into());
+        self.add(field.name(), value.into());
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.0.insert(field.name().to_owned(), format!("{value:?}").into());
+        self.add(field.name(), format!("{value:?}").into());
     }
 }

@@ -23,27 +23,32 @@ pub(crate) type Variables = BTreeMap<String, String>;
 ///
 /// # Errors
 /// Returns a message for every invalid variable.
-pub(crate) fn read(all: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Variables, Vec<String>> {
-    let begins = |name: &str| name.get(..PREFIX.len()).is_some_and(|it| it.eq_ignore_ascii_case(PREFIX));
-    let all = all.into_iter().map(|(name, text)| (name.to_string_lossy().into_owned(), text));
+pub(crate) fn read(
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<Variables, Vec<String>> {
+    let has_prefix =
+        |name: &str| name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX));
+    let variables = variables.into_iter().map(|(name, text)| (name.to_string_lossy().into_owned(), text));
     let is_set = |text: &OsString| text.to_str().is_none_or(|text| !text.trim().is_empty());
-    let all: BTreeMap<String, OsString> = all.filter(|(name, text)| begins(name) && is_set(text)).collect();
-    let (mut said, mut mistakes) = (Variables::new(), Vec::new());
-    for (name, text) in &all {
+    let variables: BTreeMap<String, OsString> =
+        variables.filter(|(name, text)| has_prefix(name) && is_set(text)).collect();
+    let mut settings = Variables::new();
+    let mut errors = Vec::new();
+    for (name, text) in &variables {
         // On Windows, variable names are case-insensitive.
-        let known = if cfg!(windows) { name.to_ascii_uppercase() } else { name.clone() };
-        if known == CONFIG || is_service_variable(name, &text.to_string_lossy()) {
+        let normalized = if cfg!(windows) { name.to_ascii_uppercase() } else { name.clone() };
+        if normalized == CONFIG || is_service_variable(name, &text.to_string_lossy()) {
             continue;
         }
-        if !SETTINGS.iter().any(|setting| setting.variable() == known) {
-            mistakes.push(format!("unknown variable {}; {}", name.escape_debug(), suggestion(name)));
+        if !SETTINGS.iter().any(|setting| setting.variable() == normalized) {
+            errors.push(format!("unknown variable {}; {}", name.escape_debug(), suggestion(name)));
         } else if let Some(text) = text.to_str() {
-            said.insert(known, text.to_owned());
+            settings.insert(normalized, text.to_owned());
         } else {
-            mistakes.push(format!("{name} is not valid UTF-8"));
+            errors.push(format!("{name} is not valid UTF-8"));
         }
     }
-    if mistakes.is_empty() { Ok(said) } else { Err(mistakes) }
+    if errors.is_empty() { Ok(settings) } else { Err(errors) }
 }
 
 /// Returns whether Kubernetes or Docker has set this variable. For a service named `kvserver`, they set
@@ -58,29 +63,30 @@ fn is_service_variable(name: &str, text: &str) -> bool {
     name.ends_with("_SERVICE_HOST")
         || format!("{name}_").contains("_SERVICE_PORT_")
         || name.contains("_ENV_")
-        || name.match_indices("_PORT_").any(|(at, mark)| is_port(&name[at + mark.len()..]))
+        || name.match_indices("_PORT_").any(|(index, marker)| is_port(&name[index + marker.len()..]))
         || (name.ends_with("_PORT") && text.contains("://"))
-        || name.strip_suffix("_NAME").is_some_and(|linked| is_link(linked, text))
+        || name.strip_suffix("_NAME").is_some_and(|name| is_link(name, text))
 }
 
 /// Returns whether this is Docker's name for a linked container: `/web/db`, set as `DB_NAME` in the container `web`.
-fn is_link(linked: &str, text: &str) -> bool {
+fn is_link(name: &str, text: &str) -> bool {
     let alias = text.strip_prefix('/').and_then(|text| text.split_once('/')).map(|(_, alias)| alias);
-    alias.is_some_and(|alias| alias.replace('-', "_").eq_ignore_ascii_case(linked))
+    alias.is_some_and(|alias| alias.replace('-', "_").eq_ignore_ascii_case(name))
 }
 
 /// Suggests a similar variable, or points to the help.
 fn suggestion(name: &str) -> String {
     let variables: Vec<String> = SETTINGS.iter().map(|setting| setting.variable()).collect();
-    let own = |name: &str| name[PREFIX.len()..].to_owned();
-    let known: Vec<String> = variables.iter().map(|variable| own(variable)).chain([own(CONFIG)]).collect();
+    let strip_prefix = |name: &str| name[PREFIX.len()..].to_owned();
+    let known: Vec<String> =
+        variables.iter().map(|variable| strip_prefix(variable)).chain([strip_prefix(CONFIG)]).collect();
     // The user may have omitted the section.
-    let without = |known: &&String| {
+    let matches_without_section = |known: &&String| {
         known.split_once('_').is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))
     };
-    let near = nearest(&own(name), known.iter().map(String::as_str));
-    match near.or_else(|| known.iter().find(without).map(String::as_str)) {
-        Some(near) => format!("did you mean {PREFIX}{near}?"),
+    let closest = nearest(&strip_prefix(name), known.iter().map(String::as_str));
+    match closest.or_else(|| known.iter().find(matches_without_section).map(String::as_str)) {
+        Some(closest) => format!("did you mean {PREFIX}{closest}?"),
         None => "`kvserver run --help` lists all settings (--raft-heartbeat is KVSERVER_RAFT_HEARTBEAT)"
             .to_owned(),
     }
@@ -127,11 +133,11 @@ mod tests {
 
     #[test]
     fn an_empty_variable_counts_as_unset() {
-        let said = read_variables(&[
+        let settings = read_variables(&[
             ("KVSERVER_CLUSTER_JOIN", ""),
             ("KVSERVER_ID", " "),
             ("KVSERVER_CLUSTER_NAME", "a"),
         ]);
-        assert_eq!(said, Ok(Variables::from([("KVSERVER_CLUSTER_NAME".to_owned(), "a".to_owned())])));
+        assert_eq!(settings, Ok(Variables::from([("KVSERVER_CLUSTER_NAME".to_owned(), "a".to_owned())])));
     }
 }

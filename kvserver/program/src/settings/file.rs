@@ -16,37 +16,35 @@ const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 /// Reads a settings file. Errors name the file and the line.
 pub(super) fn load(path: &std::path::Path) -> Result<Vec<(&'static Setting, usize, String)>, Vec<String>> {
     let text = tracecheck_schema::text::read(path)
-        .map_err(|why| vec![format!("cannot read {}: {why}", path.display())])?;
-    let at = |(line, why)| format!("{}:{line}: {why}", path.display());
-    read(&text).map_err(|mistakes| mistakes.into_iter().map(at).collect())
+        .map_err(|error| vec![format!("cannot read {}: {error}", path.display())])?;
+    let with_location = |(line, error)| format!("{}:{line}: {error}", path.display());
+    read(&text).map_err(|errors| errors.into_iter().map(with_location).collect())
 }
 
 /// Parses a settings file.
 pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
     let mut reader = Reader::default();
-    match parse(text).map_err(|mistake| vec![mistake])? {
+    match parse(text).map_err(|error| vec![error])? {
         // An empty file is more likely to have lost its contents than to be meant as a single-server cluster.
-        YamlNode { line, what: YamlValue::Nothing } => {
-            reader.mistakes.push((line.max(1), "the file contains no settings".to_owned()));
+        YamlNode { line, value: YamlValue::Nothing } => {
+            reader.errors.push((line.max(1), "the file contains no settings".to_owned()));
         }
-        YamlNode { what: YamlValue::Map(sections), .. } => {
+        YamlNode { value: YamlValue::Map(sections), .. } => {
             for (line, name, yaml) in sections {
                 reader.section(line, &name, yaml);
             }
         }
         YamlNode { line, .. } => {
-            reader
-                .mistakes
-                .push((line, "expected sections, for example `cluster:` with `nodes:`".to_owned()));
+            reader.errors.push((line, "expected sections, for example `cluster:` with `nodes:`".to_owned()));
         }
     }
-    if reader.mistakes.is_empty() { Ok(reader.found) } else { Err(reader.mistakes) }
+    if reader.errors.is_empty() { Ok(reader.settings) } else { Err(reader.errors) }
 }
 
 #[derive(Default)]
 struct Reader {
-    found: FileSettings,
-    mistakes: Vec<LineError>,
+    settings: FileSettings,
+    errors: Vec<LineError>,
 }
 
 impl Reader {
@@ -59,22 +57,20 @@ impl Reader {
         let Some(section) = sections().find(|section| normalize(section) == normalize(name)) else {
             return self.report_unknown(line, name, "", sections().chain(["id"]));
         };
-        match yaml.what {
+        match yaml.value {
             YamlValue::Nothing => {}
             YamlValue::Map(settings) => {
                 let known =
                     || SETTINGS.iter().filter(|setting| setting.name.starts_with(&format!("{section}.")));
-                let own = |setting: &Setting| &setting.name[section.len() + 1..];
+                let short_name = |setting: &Setting| &setting.name[section.len() + 1..];
                 for (line, name, yaml) in settings {
-                    match known().find(|setting| normalize(own(setting)) == normalize(&name)) {
+                    match known().find(|setting| normalize(short_name(setting)) == normalize(&name)) {
                         Some(setting) => self.value(setting, yaml),
-                        None => self.report_unknown(line, &name, section, known().map(own)),
+                        None => self.report_unknown(line, &name, section, known().map(short_name)),
                     }
                 }
             }
-            _ => {
-                self.mistakes.push((line, format!("expected settings under section {section}, one per line")))
-            }
+            _ => self.errors.push((line, format!("expected settings under section {section}, one per line"))),
         }
     }
 
@@ -85,14 +81,13 @@ impl Reader {
         section: &str,
         known: impl Iterator<Item = &'a str> + Clone,
     ) {
-        let elsewhere = SETTINGS.iter().find(|setting| {
-            setting
-                .name
-                .split_once('.')
-                .is_some_and(|(other, own)| other != section && normalize(own) == normalize(name))
+        let in_other_section = SETTINGS.iter().find(|setting| {
+            setting.name.split_once('.').is_some_and(|(other, short_name)| {
+                other != section && normalize(short_name) == normalize(name)
+            })
         });
-        let instead = match (nearest(name, known.clone()), elsewhere) {
-            (Some(near), _) => format!("did you mean {near}?"),
+        let advice = match (nearest(name, known.clone()), in_other_section) {
+            (Some(suggestion), _) => format!("did you mean {suggestion}?"),
             (None, Some(setting)) => format!("use {}", setting.name),
             (None, None) => {
                 let mut known: Vec<&str> = known.collect();
@@ -100,15 +95,15 @@ impl Reader {
                 format!("expected one of {}", known.join(", "))
             }
         };
-        let place = if section.is_empty() { String::new() } else { format!(" in {section}") };
-        self.mistakes.push((line, format!("unknown setting {}{place}; {instead}", name.escape_debug())));
+        let location = if section.is_empty() { String::new() } else { format!(" in {section}") };
+        self.errors.push((line, format!("unknown setting {}{location}; {advice}", name.escape_debug())));
     }
 
     fn value(&mut self, setting: &'static Setting, yaml: YamlNode) {
         let line = yaml.line;
         let is_list = matches!(setting.kind, Kind::Nodes | Kind::Addresses | Kind::Hosts);
-        let before = self.mistakes.len();
-        let text = match yaml.what {
+        let error_count = self.errors.len();
+        let text = match yaml.value {
             YamlValue::Nothing => String::new(),
             YamlValue::Text(text) => text,
             YamlValue::List(list) if is_list => {
@@ -117,74 +112,79 @@ impl Reader {
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
             YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
-                let named = |(line, id, yaml)| self.named_server(line, id, yaml);
-                servers.into_iter().filter_map(named).collect::<Vec<_>>().join(",")
+                let parse_server = |(line, id, yaml)| self.named_server(line, id, yaml);
+                servers.into_iter().filter_map(parse_server).collect::<Vec<_>>().join(",")
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
-                let said =
+                let message =
                     format!("{} must be a single value; expected {}", setting.name, setting.kind.expected());
-                return self.mistakes.push((line, said));
+                return self.errors.push((line, message));
             }
         };
-        if self.mistakes.len() > before {
+        if self.errors.len() > error_count {
             return;
         }
         match values::validate(setting, &text) {
-            Ok(text) => self.found.push((setting, line, text)),
-            Err(why) => self.mistakes.push((line, why)),
+            Ok(text) => self.settings.push((setting, line, text)),
+            Err(error) => self.errors.push((line, format!("{error:#}"))),
         }
     }
 
     /// Parses a server whose ID is the key of a map.
     fn named_server(&mut self, line: usize, id: String, yaml: YamlNode) -> Option<String> {
-        let mut fields = match yaml.what {
+        let mut fields = match yaml.value {
             YamlValue::Text(address) => return Some(format!("{id}={address}")),
             YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
-        fields.push((line, "id".to_owned(), YamlNode { line, what: YamlValue::Text(id) }));
-        self.server(YamlNode { line, what: YamlValue::Map(fields) })
+        fields.push((line, "id".to_owned(), YamlNode { line, value: YamlValue::Text(id) }));
+        self.server(YamlNode { line, value: YamlValue::Map(fields) })
     }
 
     /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and its HTTP address if it
     /// has one.
     fn server(&mut self, yaml: YamlNode) -> Option<String> {
         let line = yaml.line;
-        let known = |name: &str| NODE_FIELDS.iter().position(|known| normalize(known) == normalize(name));
-        let mut fields = match yaml.what {
+        let field_index =
+            |name: &str| NODE_FIELDS.iter().position(|field_index| normalize(field_index) == normalize(name));
+        let mut fields = match yaml.value {
             YamlValue::Text(text) => return Some(text),
             YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
         // A list item written as a map: `- s1: 10.0.0.1:7001`.
         if let [(_, id, _)] = &fields[..]
-            && known(id).is_none()
+            && field_index(id).is_none()
             && values::trailing_number(id).is_some()
         {
             let (line, id, yaml) = fields.remove(0);
             return self.named_server(line, id, yaml);
         }
-        let (mut said, before) = ([None, None, None], self.mistakes.len());
+        let mut values = [None, None, None];
+        let error_count = self.errors.len();
         for (line, name, yaml) in fields {
-            match (known(&name), yaml.what) {
-                (Some(at), YamlValue::Text(text)) => said[at] = Some(text),
-                (Some(_), _) => self.mistakes.push((line, format!("{name} must be a single value"))),
+            match (field_index(&name), yaml.value) {
+                (Some(index), YamlValue::Text(text)) => values[index] = Some(text),
+                (Some(_), _) => self.errors.push((line, format!("{name} must be a single value"))),
                 (None, _) => self.report_unknown(line, &name, "cluster.nodes", NODE_FIELDS.into_iter()),
             }
         }
-        if self.mistakes.len() > before {
+        if self.errors.len() > error_count {
             return None;
         }
-        let server = match said {
+        let server = match values {
             [Some(id), Some(address), None] => format!("{id}={address}"),
             [Some(id), Some(address), Some(http)] => format!("{id}={address}/{http}"),
             _ => {
                 let example = "{id: s1, address: \"127.0.0.1:7001\"}";
-                self.mistakes
+                self.errors
                     .push((line, format!("a server needs an ID and an address, for example {example}")));
                 return None;
             }
         };
-        values::parse_nodes(&server).map_err(|why| self.mistakes.push((line, why))).ok().map(|_| server)
+        values::parse_nodes(&server)
+            .map_err(|error| self.errors.push((line, format!("{error:#}"))))
+            .ok()
+            .map(|_| server)
     }
 }

@@ -32,7 +32,8 @@ impl Settings {
 
     /// Fills in what follows from the identity and from `cluster.address`.
     pub(super) fn complete(&mut self) -> Result<(), Vec<String>> {
-        let (folder, explicit) = (self.identity_folder(), DERIVED.into_iter().find(|name| self.is_set(name)));
+        let folder = self.identity_folder();
+        let explicit = DERIVED.into_iter().find(|name| self.is_set(name));
         let path = folder.join(IDENTITY_FILE);
         if explicit.is_none() && path.exists() {
             for (setting, line, text) in file::load(&path)? {
@@ -42,7 +43,8 @@ impl Settings {
                     let is_same =
                         kv_cluster::parse_server_id(self.text("id")) == kv_cluster::parse_server_id(&text);
                     if !is_same {
-                        let (origin, path) = (self.origin("id"), path.display());
+                        let origin = self.origin("id");
+                        let path = path.display();
                         return Err(vec![format!(
                             "{origin}: this server is {text}, as {path} records. Remove the ID"
                         )]);
@@ -59,8 +61,8 @@ impl Settings {
             }
             self.has_identity = true;
         }
-        if let Some(why) = self.conflict(explicit) {
-            return Err(vec![why]);
+        if let Some(reason) = self.conflict(explicit) {
+            return Err(vec![reason]);
         }
         if !self.is_set("cluster.nodes")
             && (self.is_set("cluster.address") || self.has_identity() || self.needs_identity())
@@ -80,18 +82,19 @@ impl Settings {
         if !self.needs_identity() {
             return None;
         }
-        let (has_token, joins) = (self.is_set("cluster.token"), self.is_set("cluster.join"));
+        let has_token = self.is_set("cluster.token");
+        let has_join = self.is_set("cluster.join");
         Some(match (explicit, self.text("cluster.token").parse::<JoinToken>()) {
             (Some(name), _) => format!(
                 "{}: {name} cannot be combined with security.auto or cluster.token. Remove it; cluster.address sets this \
                  server's address",
                 self.origin(name)
             ),
-            (_, Err(why)) if has_token => format!("{}: {why}", self.origin("cluster.token")),
-            _ if has_token && !joins => {
+            (_, Err(error)) if has_token => format!("{}: {error}", self.origin("cluster.token")),
+            _ if has_token && !has_join => {
                 "cluster.join is missing. Set it to the address of a running server".to_owned()
             }
-            _ if joins && !has_token => {
+            _ if has_join && !has_token => {
                 "cluster.token is missing. Create a token with `kv cluster token`".to_owned()
             }
             _ => return None,

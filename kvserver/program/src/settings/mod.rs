@@ -69,22 +69,23 @@ impl Settings {
                 settings.insert(setting.name, (text, Origin::File(path.to_owned(), line)));
             }
         }
-        let mut mistakes = Vec::new();
+        let mut errors = Vec::new();
         for setting in &SETTINGS {
-            let (flag, variable) = (setting.flag(), setting.variable());
-            let said = option(setting).map(|text| (text, Origin::Option(flag)));
-            let said =
-                said.or_else(|| Some((environment.get(&variable)?.clone(), Origin::Environment(variable))));
-            let Some((text, origin)) = said else { continue };
+            let flag = setting.flag();
+            let variable = setting.variable();
+            let value = option(setting).map(|text| (text, Origin::Option(flag)));
+            let value =
+                value.or_else(|| Some((environment.get(&variable)?.clone(), Origin::Environment(variable))));
+            let Some((text, origin)) = value else { continue };
             match values::validate(setting, &text) {
                 Ok(text) => {
                     settings.insert(setting.name, (text, origin));
                 }
-                Err(why) => mistakes.push(format!("{origin}: {why}")),
+                Err(error) => errors.push(format!("{origin}: {error:#}")),
             }
         }
-        if !mistakes.is_empty() {
-            return Err(mistakes);
+        if !errors.is_empty() {
+            return Err(errors);
         }
         let mut settings = Settings { values: settings, has_identity: false };
         settings.complete().map(|()| settings)
@@ -100,8 +101,13 @@ impl Settings {
     }
 
     /// Returns the parsed value of a setting.
-    fn value<T>(&self, name: &str, read: impl Fn(&str) -> Option<T>) -> T {
-        read(self.text(name)).expect("values are validated when they are read, and defaults are tested")
+    fn value<T>(&self, name: &str, parse: impl Fn(&str) -> Option<T>) -> T {
+        parse(self.text(name)).expect("values are validated when they are read, and defaults are tested")
+    }
+
+    /// Returns a path, unless the setting has no value.
+    pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
+        Some(self.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
     }
 
     fn is_on(&self, name: &str) -> bool {
@@ -112,9 +118,9 @@ impl Settings {
         self.value(name, |text| text.parse().ok())
     }
 
-    /// Returns the text of a setting, or `otherwise` if it is empty.
-    pub(crate) fn text_or<'a>(&'a self, name: &str, otherwise: &'a str) -> &'a str {
-        Some(self.text(name)).filter(|text| !text.is_empty()).unwrap_or(otherwise)
+    /// Returns the text of a setting, or `default` if it is empty.
+    pub(crate) fn text_or<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
+        Some(self.text(name)).filter(|text| !text.is_empty()).unwrap_or(default)
     }
 }
 
@@ -126,11 +132,14 @@ mod tests {
     #[test]
     fn defaults_are_valid() {
         for setting in SETTINGS.iter().filter(|setting| !setting.default.is_empty()) {
-            assert_eq!(values::validate(setting, setting.default).as_deref(), Ok(setting.default));
+            assert_eq!(
+                values::validate(setting, setting.default).expect("the default is valid"),
+                setting.default
+            );
         }
         let settings = Settings::load(|_| None, &BTreeMap::new(), None).expect("the defaults are valid");
         let plan = settings.plan().expect("the settings are consistent");
-        let http = plan.sockets.http.map(|socket| socket.place.address);
+        let http = plan.sockets.http.map(|socket| socket.listen_address.address);
         assert_eq!((plan.server.me, http.as_deref()), (Server(1), Some("127.0.0.1:8080")));
         assert!(plan.warnings.is_empty());
     }

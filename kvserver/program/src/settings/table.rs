@@ -292,13 +292,15 @@ pub(crate) fn find(name: &str) -> &'static Setting {
 pub(crate) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     /// The minimum similarity for a suggestion.
     const MIN_SIMILARITY: f64 = 0.6;
-    let alike =
-        |one: &'a str| (strsim::normalized_damerau_levenshtein(&normalize(name), &normalize(one)), one);
-    let best = known.into_iter().map(alike).max_by(|one, other| one.0.total_cmp(&other.0));
-    best.filter(|(likeness, _)| *likeness >= MIN_SIMILARITY).map(|(_, name)| name)
+    let with_similarity = |candidate: &'a str| {
+        (strsim::normalized_damerau_levenshtein(&normalize(name), &normalize(candidate)), candidate)
+    };
+    let best =
+        known.into_iter().map(with_similarity).max_by(|candidate, other| candidate.0.total_cmp(&other.0));
+    best.filter(|(similarity, _)| *similarity >= MIN_SIMILARITY).map(|(_, name)| name)
 }
 
 /// Normalizes the spelling of a name: `electionTimeout`, `election_timeout` and `election-timeout` are equivalent.
 pub(crate) fn normalize(name: &str) -> String {
-    name.chars().filter(|letter| !matches!(letter, '-' | '_')).flat_map(char::to_lowercase).collect()
+    name.chars().filter(|character| !matches!(character, '-' | '_')).flat_map(char::to_lowercase).collect()
 }

@@ -1,6 +1,7 @@
 //! Parses the values of settings.
 
 use super::table::{Kind, Setting};
+use anyhow::{Context, Result, bail, ensure};
 use bytesize::ByteSize;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -24,19 +25,21 @@ pub(crate) struct NodeEntry {
 ///
 /// # Errors
 /// Returns a message if the value is invalid.
-pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String, String> {
-    let fits = match setting.kind {
+pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
+    let is_valid = match setting.kind {
         Kind::Text => !text.is_empty(),
         Kind::Path if !text.is_empty() => {
             return expand_path(text)
-                .map_err(|why| format!("invalid {} `{}`: {why}", setting.name, text.escape_debug()));
+                .with_context(|| format!("invalid {} `{}`", setting.name, text.escape_debug()));
         }
         Kind::Path => false,
         Kind::Id => trailing_number(text).is_some(),
-        Kind::Nodes => parse_nodes(text).map(|_| true).map_err(|why| format!("{}: {why}", setting.name))?,
+        Kind::Nodes => parse_nodes(text).map(|_| true).context(setting.name)?,
         Kind::Address => is_address(text),
-        Kind::Addresses => !split_list(text).is_empty() && split_list(text).iter().all(|one| is_address(one)),
-        Kind::Hosts => !split_list(text).is_empty() && split_list(text).iter().all(|one| is_host(one)),
+        Kind::Addresses => {
+            !split_list(text).is_empty() && split_list(text).iter().all(|item| is_address(item))
+        }
+        Kind::Hosts => !split_list(text).is_empty() && split_list(text).iter().all(|item| is_host(item)),
         Kind::AddressOrOff => text == "off" || is_address(text),
         Kind::Duration => parse_duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
         Kind::Size => parse_size(text).is_some_and(|bytes| bytes > 0),
@@ -45,12 +48,12 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String, String> 
         Kind::Level => LevelFilter::from_str(text).is_ok() && text.parse::<u8>().is_err(),
         Kind::Service => text.parse::<kv_node::Service>().is_ok(),
     };
-    if fits {
+    if is_valid {
         return Ok(text.to_owned());
     }
-    let said =
+    let problem =
         if text.is_empty() { "has no value".to_owned() } else { format!("is `{}`", text.escape_debug()) };
-    Err(format!("{} {said}; expected {}", setting.name, setting.kind.expected()))
+    bail!("{} {problem}; expected {}", setting.name, setting.kind.expected())
 }
 
 /// Expands `~` in a path as a shell would. Not every shell does this in an option value, and none does it in
@@ -58,30 +61,28 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String, String> 
 ///
 /// # Errors
 /// Returns a message for a path that would otherwise be taken literally.
-pub(crate) fn expand_path(text: &str) -> Result<String, String> {
+pub(crate) fn expand_path(text: &str) -> Result<String> {
     let home = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
     // Earlier versions took such names literally when creating directories, and that data must still be found.
     if Path::new(text).exists() {
         return Ok(text.to_owned());
     }
-    if text.starts_with('$') {
-        return Err("variables are not expanded; use the full path".to_owned());
-    }
+    ensure!(!text.starts_with('$'), "variables are not expanded; use the full path");
     let Some(rest) = text.strip_prefix('~') else { return Ok(text.to_owned()) };
     if !(rest.is_empty() || rest.starts_with(std::path::is_separator)) {
-        return Err("other users' home directories are not expanded; use the full path".to_owned());
+        bail!("other users' home directories are not expanded; use the full path");
     }
     match std::env::var(home) {
         Ok(home) if Path::new(&home).is_absolute() => Ok(home + rest),
-        _ => Err(format!("cannot expand ~, because {home} is not an absolute path; use the full path")),
+        _ => bail!("cannot expand ~, because {home} is not an absolute path; use the full path"),
     }
 }
 
 /// Returns the number at the end of a server name.
 pub(crate) fn trailing_number(name: &str) -> Option<u8> {
-    let fits = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
-    let digits = name.len() - name.trim_end_matches(|letter: char| letter.is_ascii_digit()).len();
-    (name.len() < 64 && name.chars().all(fits)).then(|| name[name.len() - digits..].parse().ok())?
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
+    let digits = name.len() - name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
+    (name.len() < 64 && name.chars().all(is_allowed)).then(|| name[name.len() - digits..].parse().ok())?
 }
 
 /// Returns whether names are zero-based, like StatefulSet pods. If so, `kv-0` is s1.
@@ -89,16 +90,16 @@ fn are_zero_based<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
     names.any(|name| trailing_number(name) == Some(0))
 }
 
-fn server(name: &str, from_0: bool) -> Option<Server> {
-    trailing_number(name)?.checked_add(from_0.into()).filter(|id| *id > 0).map(Server)
+fn server(name: &str, is_zero_based: bool) -> Option<Server> {
+    trailing_number(name)?.checked_add(is_zero_based.into()).filter(|id| *id > 0).map(Server)
 }
 
 /// Returns the server with this name, whether or not the list contains it.
 pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Server> {
-    let called = nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
+    let by_name = nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
     // Messages and suggested options use the names s1, s2 and so on.
-    let own = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
-    called.or_else(own).or_else(|| server(name, has_zero_based_names(nodes)))
+    let by_id = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
+    by_name.or_else(by_id).or_else(|| server(name, has_zero_based_names(nodes)))
 }
 
 /// Returns whether the names in this list are zero-based.
@@ -111,86 +112,77 @@ pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool 
 ///
 /// # Errors
 /// Returns a message if the name is ambiguous.
-pub(crate) fn find_replaced(
-    name: &str,
-    nodes: &BTreeMap<Server, NodeEntry>,
-) -> Result<Option<Server>, String> {
-    let found = find(name, nodes);
-    let listed = found.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
-    let clear = !name.contains(['-', '_']);
-    if found.is_none() || listed || clear {
-        return Ok(found);
+pub(crate) fn find_replaced(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Result<Option<Server>> {
+    let server = find(name, nodes);
+    let is_listed = server.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
+    let is_unambiguous = !name.contains(['-', '_']);
+    if server.is_none() || is_listed || is_unambiguous {
+        return Ok(server);
     }
-    Err(format!(
+    bail!(
         "ambiguous server {name}, because numbering may start at 0 or 1. Use the ID from `kv cluster peers`, for \
          example s1, or add the first server to cluster.nodes"
-    ))
+    )
 }
 
 /// Parses `s1=host:port,s2=host:port`. The port may be followed by the HTTP address: `/host:port`.
-pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, String> {
+pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>> {
     let mut nodes: BTreeMap<Server, NodeEntry> = BTreeMap::new();
-    let all = split_list(text);
-    let from_0 = are_zero_based(all.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
-    for node in &all {
+    let entries = split_list(text);
+    let is_zero_based =
+        are_zero_based(entries.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
+    for node in &entries {
         let expected =
             || format!("invalid server `{}`; expected {}", node.escape_debug(), Kind::Nodes.expected());
-        let (name, places) = node.split_once('=').ok_or_else(expected)?;
+        let (name, addresses) = node.split_once('=').with_context(expected)?;
         let name = name.trim();
-        let server = server(name, from_0).ok_or_else(|| {
+        let server = server(name, is_zero_based).with_context(|| {
             format!("invalid ID `{}`; expected {}", name.escape_debug(), Kind::Id.expected())
         })?;
-        let (place, http) =
-            places.split_once('/').map_or((places, None), |(place, http)| (place, Some(http)));
-        for place in [place].into_iter().chain(http) {
-            if !is_address(place.trim()) {
-                let expected = Kind::Address.expected();
-                return Err(format!(
-                    "invalid address `{}` for {name}; expected {expected}",
-                    place.escape_debug()
-                ));
-            }
+        let (address, http) =
+            addresses.split_once('/').map_or((addresses, None), |(address, http)| (address, Some(http)));
+        for address in [address].into_iter().chain(http) {
+            let expected = Kind::Address.expected();
+            ensure!(
+                is_address(address.trim()),
+                "invalid address `{}` for {name}; expected {expected}",
+                address.escape_debug()
+            );
         }
-        let reached = NodeEntry {
+        let entry = NodeEntry {
             name: name.to_owned(),
-            address: place.trim().to_owned(),
+            address: address.trim().to_owned(),
             http: http.map(|http| http.trim().to_owned()),
         };
-        if let Some(other) = nodes.values().find(|known| known.address == reached.address) {
-            return Err(format!("{} and {name} have the same address, {}", other.name, reached.address));
+        if let Some(other) = nodes.values().find(|other| other.address == entry.address) {
+            bail!("{} and {name} have the same address, {}", other.name, entry.address);
         }
-        if let Some(other) = nodes.insert(server, reached) {
-            return Err(if other.name == name {
-                format!("duplicate server {name}. Give each server its own ID")
-            } else {
-                format!("{} and {name} both refer to {server}. Give each server its own ID", other.name)
-            });
+        if let Some(other) = nodes.insert(server, entry) {
+            ensure!(other.name != name, "duplicate server {name}. Give each server its own ID");
+            bail!("{} and {name} both refer to {server}. Give each server its own ID", other.name);
         }
     }
-    if nodes.is_empty() {
-        Err(format!("the list of servers is empty; expected {}", Kind::Nodes.expected()))
-    } else {
-        Ok(nodes)
-    }
+    ensure!(!nodes.is_empty(), "the list of servers is empty; expected {}", Kind::Nodes.expected());
+    Ok(nodes)
 }
 
 /// Splits a comma-separated list.
 pub(crate) fn split_list(text: &str) -> Vec<String> {
-    text.split(',').map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect()
+    text.split(',').map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
 }
 
 /// Returns whether this is a valid host, optionally with a port.
 fn is_host(text: &str) -> bool {
-    !text.contains(|letter: char| letter.is_whitespace() || matches!(letter, '/' | '*' | '@' | '?'))
+    !text.contains(|character: char| character.is_whitespace() || matches!(character, '/' | '*' | '@' | '?'))
 }
 
 /// Returns whether this is a host with a port. Host names are resolved only when they are used.
 fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
-    let bracketed = host.starts_with('[') && host.ends_with(']');
-    let host_fits = !host.is_empty() && (bracketed || !host.contains(':'));
-    host_fits
-        && !host.contains(|letter: char| letter.is_whitespace() || letter == '/')
+    let is_bracketed = host.starts_with('[') && host.ends_with(']');
+    let is_valid_host = !host.is_empty() && (is_bracketed || !host.contains(':'));
+    is_valid_host
+        && !host.contains(|character: char| character.is_whitespace() || character == '/')
         && port.parse::<u16>().is_ok()
 }
 
@@ -217,25 +209,25 @@ mod tests {
 
     #[test]
     fn server_names_resolve_as_in_the_list() {
-        let found = |list: &str, name: &str| {
+        let resolve = |list: &str, name: &str| {
             let nodes = parse_nodes(list).expect("a list");
-            find_replaced(name, &nodes).map(|server| server.map(|server| server.0))
+            find_replaced(name, &nodes).map(|server| server.map(|server| server.0)).map_err(drop)
         };
         let pods = "kv-0=a:1,kv-1=b:1,kv-2=c:1";
-        assert_eq!(found(pods, "kv-1"), Ok(Some(2)));
-        assert_eq!(found(pods, "KV-2"), Ok(Some(3)));
-        assert_eq!(found(pods, "kv-3"), Ok(Some(4)));
+        assert_eq!(resolve(pods, "kv-1"), Ok(Some(2)));
+        assert_eq!(resolve(pods, "KV-2"), Ok(Some(3)));
+        assert_eq!(resolve(pods, "kv-3"), Ok(Some(4)));
         // IDs, as used in messages.
-        assert_eq!(found(pods, "s3"), Ok(Some(3)));
-        assert_eq!(found("node-00=a:1,node-01=b:1", "node-01"), Ok(Some(2)));
-        assert_eq!(found("s0=a:1,s1=b:1", "s1"), Ok(Some(2)));
-        assert_eq!(found("kv-1=a:1,kv-2=b:1", "kv-2"), Ok(Some(2)));
+        assert_eq!(resolve(pods, "s3"), Ok(Some(3)));
+        assert_eq!(resolve("node-00=a:1,node-01=b:1", "node-01"), Ok(Some(2)));
+        assert_eq!(resolve("s0=a:1,s1=b:1", "s1"), Ok(Some(2)));
+        assert_eq!(resolve("kv-1=a:1,kv-2=b:1", "kv-2"), Ok(Some(2)));
         // A new server whose list contains only itself.
-        assert!(found("kv-3=a:1", "kv-1").is_err());
-        assert_eq!(found("kv-0=z:1,kv-3=a:1", "kv-1"), Ok(Some(2)));
-        assert_eq!(found("s4=a:1", "s1"), Ok(Some(1)));
-        assert_eq!(found("s4=a:1", "node1"), Ok(Some(1)));
-        assert_eq!(found("s4=a:1", ""), Ok(None));
+        assert!(resolve("kv-3=a:1", "kv-1").is_err());
+        assert_eq!(resolve("kv-0=z:1,kv-3=a:1", "kv-1"), Ok(Some(2)));
+        assert_eq!(resolve("s4=a:1", "s1"), Ok(Some(1)));
+        assert_eq!(resolve("s4=a:1", "node1"), Ok(Some(1)));
+        assert_eq!(resolve("s4=a:1", ""), Ok(None));
         assert!(parse_nodes("kv-0=a:1,kv-00=b:1").is_err() && parse_nodes("kv-0=a:1,kv-255=b:1").is_err());
     }
 }

@@ -7,7 +7,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 #[derive(Debug)]
 pub(crate) struct YamlNode {
     pub(crate) line: usize,
-    pub(crate) what: YamlValue,
+    pub(crate) value: YamlValue,
 }
 
 #[derive(Debug)]
@@ -29,10 +29,10 @@ pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
         match reader.next()? {
             (Event::StreamStart | Event::DocumentStart(_) | Event::Nothing, _) => {}
             (Event::StreamEnd, span) => {
-                return Ok(YamlNode { line: span.start.line(), what: YamlValue::Nothing });
+                return Ok(YamlNode { line: span.start.line(), value: YamlValue::Nothing });
             }
-            (first, span) => {
-                let node = reader.node(first, span)?;
+            (event, span) => {
+                let node = reader.node(event, span)?;
                 return match (reader.next()?, reader.next()?) {
                     ((Event::DocumentEnd, _), (Event::StreamEnd, _)) => Ok(node),
                     (_, (_, span)) => Err((
@@ -54,33 +54,33 @@ impl<'a> Reader<'a> {
     fn next(&mut self) -> Result<(Event<'a>, Span), LineError> {
         match self.parser.next_event() {
             Some(Ok(event)) => Ok(event),
-            Some(Err(why)) => Err(self.explain(why.marker().line(), why.info())),
+            Some(Err(error)) => Err(self.explain(error.marker().line(), error.info())),
             None => Ok((Event::StreamEnd, Span::default())),
         }
     }
 
     /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because the parser reports
     /// only the resulting error.
-    fn explain(&self, line: usize, why: &str) -> LineError {
+    fn explain(&self, line: usize, message: &str) -> LineError {
         let begins_with_tab = |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);
         if let Some(tab) = lines().position(begins_with_tab) {
             return (tab + 1, "the line is indented with a tab. Use spaces".to_owned());
         }
-        if let Some(at) = lines().position(|line| line.contains('\u{a0}')) {
+        if let Some(line_number) = lines().position(|line| line.contains('\u{a0}')) {
             return (
-                at + 1,
+                line_number + 1,
                 "the line contains a non-standard space, probably copied from a web page. Replace it"
                     .to_owned(),
             );
         }
-        (line, format!("invalid YAML: {why}"))
+        (line, format!("invalid YAML: {message}"))
     }
 
     /// Parses the rest of the node that starts with this event.
-    fn node(&mut self, begins: Event<'a>, span: Span) -> Result<YamlNode, LineError> {
+    fn node(&mut self, start: Event<'a>, span: Span) -> Result<YamlNode, LineError> {
         let line = span.start.line();
-        let what = match begins {
+        let value = match start {
             Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(&*text, "" | "~" | "null") => {
                 YamlValue::Nothing
             }
@@ -101,19 +101,22 @@ impl<'a> Reader<'a> {
                     if event == Event::MappingEnd {
                         break YamlValue::Map(map);
                     }
-                    let at = span.start.line();
-                    let YamlNode { what: YamlValue::Text(key), .. } = self.node(event, span)? else {
-                        return Err((at, "expected a name".to_owned()));
+                    let line_number = span.start.line();
+                    let YamlNode { value: YamlValue::Text(key), .. } = self.node(event, span)? else {
+                        return Err((line_number, "expected a name".to_owned()));
                     };
-                    if let Some((first, ..)) = map.iter().find(|(_, known, _)| *known == key) {
-                        return Err((at, format!("duplicate {key}; first set on line {first}")));
+                    if let Some((first_line, ..)) = map.iter().find(|(_, other, _)| *other == key) {
+                        return Err((
+                            line_number,
+                            format!("duplicate {key}; first set on line {first_line}"),
+                        ));
                     }
                     let (event, span) = self.next()?;
-                    map.push((at, key, self.node(event, span)?));
+                    map.push((line_number, key, self.node(event, span)?));
                 }
             }
             _ => return Err((line, "YAML aliases (*name) are not supported".to_owned())),
         };
-        Ok(YamlNode { line, what })
+        Ok(YamlNode { line, value })
     }
 }

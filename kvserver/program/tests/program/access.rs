@@ -6,32 +6,33 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_cluster::Options;
 use kv_cluster::auth::{AuthRequest, Credentials};
-use kv_cluster::protocol::{Consistency::Strong, Lease};
+use kv_cluster::protocol::{ClientIdLease, Consistency::Strong};
 use kv_cluster::tls::rotation::RotationRequest;
 use kv_store::auth::Secret;
 use kv_store::{Command, Delete, Keys, Operation, Read as ReadKeys};
-use kv_testing::{Cluster, TIMEOUT, block_on, wait_until};
+use kv_testing::{Cluster, block_on, wait_until};
 use kvclient::Patience;
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome, Server};
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
+use testkit::http::Request;
 
 /// The least that a request needs.
 #[derive(Clone, Copy, PartialEq)]
-enum Needs {
+enum Permission {
     Nothing,
     Login,
     /// Access to the keys.
     Key,
     Root,
 }
-use Needs::{Key, Login, Nothing, Root};
+use Permission::{Key, Login, Nothing, Root};
 
 /// Lease 7 holds the key `web/a`. Requests that change the users come last.
 #[rustfmt::skip]
-const HTTP: &[(Needs, &str, &str)] = &[
+const HTTP: &[(Permission, &str, &str)] = &[
     (Nothing, "GET /", ""), (Nothing, "GET /openapi.json", ""), (Nothing, "GET /metrics", ""), (Nothing, "GET /health", ""),
     (Nothing, "GET /livez", ""), (Nothing, "GET /readyz", ""), (Nothing, "GET /cluster/status", ""),
     (Nothing, "GET /admin/status", ""), (Nothing, "GET /cluster/leader", ""), (Nothing, "GET /cluster/peers", ""),
@@ -55,7 +56,7 @@ const HTTP: &[(Needs, &str, &str)] = &[
 ];
 
 #[rustfmt::skip]
-const ETCD: &[(Needs, &str, &str)] = &[
+const ETCD: &[(Permission, &str, &str)] = &[
     (Key, "kv/range", r#"{"key":"KEY64"}"#), (Key, "kv/range", r#"{"key":"KEY64","serializable":true,"count_only":true}"#),
     (Key, "kv/put", r#"{"key":"KEY64","ignore_value":true}"#), (Key, "kv/deleterange", r#"{"key":"KEY64"}"#),
     (Key, "kv/txn", r#"{"compare":[{"key":"KEY64"}]}"#), (Key, "kv/txn", r#"{"failure":[{"request_put":{"key":"KEY64"}}]}"#),
@@ -80,7 +81,7 @@ const ETCD: &[(Needs, &str, &str)] = &[
 ];
 
 #[rustfmt::skip]
-const NATIVE: &[(Needs, &str)] = &[
+const NATIVE: &[(Permission, &str)] = &[
     (Nothing, "status"), (Nothing, "checks"), (Nothing, "etcd_address"), (Nothing, "known_commands"), (Nothing, "lease"), (Nothing, "give_back"),
     (Key, "operate"), (Key, "read"), (Key, "list"), (Key, "pairs"), (Key, "pairs_at"), (Key, "find"), (Key, "execute"), (Key, "events"),
     (Key, "renew"), (Key, "leases"), (Login, "remaining"), (Key, "client get"), (Key, "client cas"), (Root, "auth"), (Root, "backup"),
@@ -90,24 +91,30 @@ const NATIVE: &[(Needs, &str)] = &[
 
 /// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
 fn send(address: SocketAddr, user: &str, request: &str, body: &str) -> String {
-    let login = format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{user}-secret")));
-    send_with(address, if user.is_empty() { "" } else { &login }, request, body)
+    send_with(address, (!user.is_empty()).then(|| basic_login(user)).as_deref(), request, body)
 }
 
-fn send_with(address: SocketAddr, login: &str, request: &str, body: &str) -> String {
-    let mut stream = TcpStream::connect(address).expect("the server is listening");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("the timeout is valid");
-    write!(stream, "{request} HTTP/1.0\r\n{login}Content-Length: {}\r\n\r\n{body}", body.len())
-        .expect("the server reads");
-    let (mut response, mut piece) = (String::new(), [0; 4096]);
-    while let Ok(count @ 1..) = stream.read(&mut piece) {
-        response += &String::from_utf8_lossy(&piece[..count]);
-        if response.split_once("\r\n\r\n").is_some_and(|(_, body)| body.contains('\n')) {
-            break;
-        }
-    }
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{request}: no response"));
-    format!("{} {body}", &head[9..12])
+fn basic_login(user: &str) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{user}:{user}-secret")))
+}
+
+/// Returns the status, and a reader for the body.
+fn open(address: SocketAddr, login: Option<&str>, request: &str, body: &str) -> (u16, BufReader<TcpStream>) {
+    let (method, path) = request.split_once(' ').expect("the request has a method and a path");
+    let result = Request::new(method, path)
+        .headers(login.map(|login| ("Authorization", login)))
+        .body(body)
+        .open(address);
+    let (response, reader) = result.unwrap_or_else(|error| panic!("{request}: {error}"));
+    (response.status, reader)
+}
+
+fn send_with(address: SocketAddr, login: Option<&str>, request: &str, body: &str) -> String {
+    let (status, mut reader) = open(address, login, request, body);
+    let mut line = Vec::new();
+    // A stream may end with an error.
+    let _ = reader.read_until(b'\n', &mut line);
+    format!("{status} {}", String::from_utf8_lossy(&[&line, reader.buffer()].concat()))
 }
 
 async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String {
@@ -115,31 +122,34 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
         (!user.is_empty()).then(|| Credentials::Password(user.to_owned(), Secret(format!("{user}-secret"))));
     let cluster =
         kv_cluster::Cluster::new(vec![address.to_string()], Options { credentials, ..Options::default() });
-    let (node, one, text, c) = (&cluster.nodes()[0].1, Keys::One(key.into()), key.to_owned(), context());
+    let node = &cluster.nodes()[0].1;
+    let keys = Keys::One(key.into());
+    let text = key.to_owned();
+    let ctx = context();
     let client = async || cluster.client(Patience::default()).await.expect("the server responds");
     macro_rules! calls {
         ($($name:literal => $call:expr,)*) => { match name { $($name => format!("{:?}", $call.await),)* _ => panic!("{name}") } };
     }
     calls! {
-        "status" => node.status(c),
-        "checks" => node.checks(c),
-        "etcd_address" => node.etcd_address(c),
-        "known_commands" => node.known_commands(c),
-        "lease" => node.lease(c),
-        "give_back" => node.give_back(c, Lease { client_id: 1, last_op: 1 }),
-        "operate" => node.operate(c, KvCall::Get { key: text }),
-        "read" => node.read(c, text, Strong),
-        "list" => node.list(c, text, None, 1, Strong),
-        "pairs" => node.pairs(c, key.into(), None, 1, Strong),
-        "pairs_at" => node.pairs_at(c, key.into(), None, 2),
-        "find" => node.find(c, ReadKeys::of(one), Strong),
-        "execute" => node.execute(c, Command::Do(Operation::Delete(Delete { keys: one, previous: false }))),
-        "events" => node.events(c, one, Some(1), 0),
-        "renew" => node.renew(c, vec![7]),
-        "leases" => node.leases(c),
-        "remaining" => node.remaining(c, 7),
-        "client get" => async { client().await.get(key).await.map_err(|why| why.to_string().replace(key, "KEY")) },
-        "client cas" => async { client().await.cas(key, "1", "2").await.map_err(|why| why.to_string().replace(key, "KEY")) },
+        "status" => node.status(ctx),
+        "checks" => node.checks(ctx),
+        "etcd_address" => node.etcd_address(ctx),
+        "known_commands" => node.known_commands(ctx),
+        "lease" => node.lease(ctx),
+        "give_back" => node.give_back(ctx, ClientIdLease { client_id: 1, last_op: 1 }),
+        "operate" => node.operate(ctx, KvCall::Get { key: text }),
+        "read" => node.read(ctx, text, Strong),
+        "list" => node.list(ctx, text, None, 1, Strong),
+        "pairs" => node.pairs(ctx, key.into(), None, 1, Strong),
+        "pairs_at" => node.pairs_at(ctx, key.into(), None, 2),
+        "find" => node.find(ctx, ReadKeys::of(keys), Strong),
+        "execute" => node.execute(ctx, Command::Do(Operation::Delete(Delete { keys, previous: false }))),
+        "events" => node.events(ctx, keys, Some(1), 0),
+        "renew" => node.renew(ctx, vec![7]),
+        "leases" => node.leases(ctx),
+        "remaining" => node.remaining(ctx, 7),
+        "client get" => async { client().await.get(key).await.map_err(|error| error.to_string().replace(key, "KEY")) },
+        "client cas" => async { client().await.cas(key, "1", "2").await.map_err(|error| error.to_string().replace(key, "KEY")) },
         "operate_reserved" => async {
             let swap = KvCall::Cas { key: text, from: "1".to_owned(), to: "2".to_owned() };
             match cluster.write_once(&swap, Patience::default()).await.expect("the server is ready") {
@@ -147,31 +157,32 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
                 outcome => format!("permission denied: {outcome:?}"),
             }
         },
-        "auth" => node.auth(c, AuthRequest::Enable),
-        "backup" => node.backup(c, None),
-        "snapshot" => node.snapshot(c),
-        "transfer" => node.transfer(c, None),
-        "join" => node.join(c, Server(1), None, None),
-        "leave" => node.leave(c, Server(1)),
-        "may_stop" => node.may_stop(c, Server(1)),
-        "bootstrap" => node.bootstrap(c, Vec::new()),
-        "finalize_upgrade" => node.finalize_upgrade(c),
-        "join_token" => node.join_token(c, 1),
-        "rotation" => node.rotation(c, RotationRequest::Finish),
+        "auth" => node.auth(ctx, AuthRequest::Enable),
+        "backup" => node.backup(ctx, None),
+        "snapshot" => node.snapshot(ctx),
+        "transfer" => node.transfer(ctx, None),
+        "join" => node.join(ctx, Server(1), None, None),
+        "leave" => node.leave(ctx, Server(1)),
+        "may_stop" => node.may_stop(ctx, Server(1)),
+        "bootstrap" => node.bootstrap(ctx, Vec::new()),
+        "finalize_upgrade" => node.finalize_upgrade(ctx),
+        "join_token" => node.join_token(ctx, 1),
+        "rotation" => node.rotation(ctx, RotationRequest::Finish),
     }
 }
 
 /// A server on which ann may use `web/` and the services, and eve only the key `own`.
-struct Guarded {
-    single: Cluster,
+struct GuardedServer {
+    cluster: Cluster,
     http: SocketAddr,
     etcd: SocketAddr,
 }
 
-impl Guarded {
-    fn start() -> Guarded {
-        let single = Cluster::new(1);
-        let mut server = Guarded { http: single.http_address(1), etcd: single.etcd_address(1), single };
+impl GuardedServer {
+    fn start() -> GuardedServer {
+        let cluster = Cluster::new(1);
+        let mut server =
+            GuardedServer { http: cluster.http_address(1), etcd: cluster.etcd_address(1), cluster };
         server.restart();
         for user in ["root", "ann", "eve"] {
             server.as_root(&format!("PUT /auth/users/{user}"), &format!(r#"{{"password":"{user}-secret"}}"#));
@@ -190,10 +201,10 @@ impl Guarded {
 
     /// Starts a new process, which has no output yet and remembers no failed logins.
     fn restart(&mut self) {
-        let mut command = self.single.command(env!("CARGO_BIN_EXE_kvserver"), 1);
+        let mut command = self.cluster.command(env!("CARGO_BIN_EXE_kvserver"), 1);
         command.args(["--log-audit", "--storage-fsync=false"]);
         command.args([format!("--api-listen={}", self.http), format!("--etcd-listen={}", self.etcd)]);
-        self.single.start_program(1, &mut command).wait_for_line("is listening on");
+        self.cluster.start_program(1, &mut command).wait_for_line("is listening on");
         wait_until("there is a leader", || send(self.http, "", "GET /readyz", "").starts_with("200"));
     }
 
@@ -209,7 +220,7 @@ impl Guarded {
     }
 
     /// Sends one request as each kind of caller.
-    fn check(&self, needs: Needs, name: &str, send: impl Fn(&str, &str) -> String) {
+    fn check(&self, required: Permission, name: &str, send: impl Fn(&str, &str) -> String) {
         const REFUSALS: [&str; 6] = [
             "permission denied",
             "authentication required",
@@ -219,9 +230,9 @@ impl Guarded {
             "protocol error",
         ];
         let is_refusal = |response: &str| REFUSALS.iter().any(|text| response.contains(text));
-        for (user, has) in [("", Nothing), ("eve", Login), ("ann", Key), ("root", Root)] {
+        for (user, granted) in [("", Nothing), ("eve", Login), ("ann", Key), ("root", Root)] {
             let response = send(user, "web/a");
-            if has as u8 >= needs as u8 {
+            if granted as u8 >= required as u8 {
                 // For root, an empty name is just an invalid argument.
                 assert!(!is_refusal(&response) || name == "auth/user/add", "{name} as {user:?}: {response}");
                 break;
@@ -239,7 +250,7 @@ fn fill(text: &str, key: &str) -> String {
 
 #[test]
 fn access_is_checked_on_every_interface() {
-    let mut server = Guarded::start();
+    let mut server = GuardedServer::start();
     every_call_reports_an_invalid_token_as_etcd_does(&server);
     an_open_watch_ends_with_its_permission_or_its_password(&server);
     every_request_needs_its_permission(&server);
@@ -249,40 +260,41 @@ fn access_is_checked_on_every_interface() {
     guessing_is_slowed_down_for_one_user_only(&server);
 }
 
-fn every_request_needs_its_permission(server: &Guarded) {
-    for (needs, request, body) in HTTP {
-        server.check(*needs, request, |user, key| {
+fn every_request_needs_its_permission(server: &GuardedServer) {
+    for (required, request, body) in HTTP {
+        server.check(*required, request, |user, key| {
             send(server.http, user, &fill(request, key), &fill(body, key))
         });
     }
-    for (needs, path, body) in ETCD {
-        server.check(*needs, path, |user, key| {
+    for (required, path, body) in ETCD {
+        server.check(*required, path, |user, key| {
             send(server.etcd, user, &format!("POST /v3/{path}"), &fill(body, key))
         });
     }
-    for (needs, name) in NATIVE {
-        server.check(*needs, name, |user, key| block_on(call(server.single.address(1), user, name, key)));
+    for (required, name) in NATIVE {
+        server.check(*required, name, |user, key| block_on(call(server.cluster.address(1), user, name, key)));
     }
-    server.single.program(1).wait_for_line(r#"user="ann" from="127.0.0.1:"#);
-    let public =
-        [server.single.program(1).output_lines().concat(), send(server.http, "root", "GET /auth", "")]
+    server.cluster.program(1).wait_for_line(r#"user="ann" from="127.0.0.1:"#);
+    let visible_output =
+        [server.cluster.program(1).output_lines().concat(), send(server.http, "root", "GET /auth", "")]
             .concat();
-    assert!(public.contains(r#"action="put key 'web/a'" result="ok"#));
-    assert!(!["-secret", "$2a$", "private"].iter().any(|secret| public.contains(secret)));
+    assert!(visible_output.contains(r#"action="put key 'web/a'" result="ok"#));
+    assert!(!["-secret", "$2a$", "private"].iter().any(|secret| visible_output.contains(secret)));
 }
 
 #[test]
 fn the_walk_leaves_out_no_route_or_call() {
-    let after = |source: &'static str, mark, end| {
-        source.split(mark).skip(1).filter_map(move |rest: &str| Some(rest.split_once(end)?.0))
+    let find_between = |source: &'static str, marker, end| {
+        source.split(marker).skip(1).filter_map(move |rest: &str| Some(rest.split_once(end)?.0))
     };
-    for route in after(include_str!("../../../http/src/lib.rs"), ".route(\"", "\n") {
+    for route in find_between(include_str!("../../../http/src/lib.rs"), ".route(\"", "\n") {
         let (path, handlers) = route.split_once('"').expect("a path");
-        let fixed = path.split('{').next().unwrap_or_default();
-        for method in
-            ["get", "put", "post", "delete"].into_iter().filter(|one| handlers.contains(&format!("{one}(")))
+        let static_prefix = path.split('{').next().unwrap_or_default();
+        for method in ["get", "put", "post", "delete"]
+            .into_iter()
+            .filter(|method| handlers.contains(&format!("{method}(")))
         {
-            let start = format!("{} {fixed}", method.to_uppercase());
+            let start = format!("{} {static_prefix}", method.to_uppercase());
             let last = path.rsplit('/').next().filter(|last| !last.starts_with('{')).unwrap_or_default();
             assert!(
                 HTTP.iter().any(|(_, request, _)| request.starts_with(&start) && request.contains(last)),
@@ -292,42 +304,37 @@ fn the_walk_leaves_out_no_route_or_call() {
     }
     let (_, routes) =
         include_str!("../../../node/src/etcd/methods.rs").split_once("const ROUTES").expect("the routes");
-    assert!(after(routes, "    (\"", "\"").all(|path| ETCD.iter().any(|(_, known, _)| *known == path)));
+    assert!(find_between(routes, "    (\"", "\"").all(|path| ETCD.iter().any(|(_, name, _)| *name == path)));
     let calls: Vec<_> =
-        after(include_str!("../../../../kvclient/cluster/src/protocol.rs"), "async fn ", "(").collect();
+        find_between(include_str!("../../../../kvclient/cluster/src/protocol.rs"), "async fn ", "(")
+            .collect();
     assert!(
-        calls.len() > 20 && calls.iter().all(|call| NATIVE.iter().any(|(_, known)| known == call)),
+        calls.len() > 20 && calls.iter().all(|call| NATIVE.iter().any(|(_, name)| name == call)),
         "{calls:?}"
     );
 }
 
-fn an_open_watch_ends_with_its_permission_or_its_password(server: &Guarded) {
+fn an_open_watch_ends_with_its_permission_or_its_password(server: &GuardedServer) {
     let password = |password| ("POST /auth/users/ann", format!(r#"{{"password":"{password}"}}"#));
     let role = |request| (request, String::new());
     for (change, undo) in [
         (role("DELETE /auth/users/ann/roles/ann"), role("PUT /auth/users/ann/roles/ann")),
         (password("new"), password("ann-secret")),
     ] {
-        let login = format!("Authorization: Basic {}", STANDARD.encode("ann:ann-secret"));
+        let login = basic_login("ann");
         let create = fill(r#"{"create_request":{"key":"KEY64"}}"#, "web/a");
         let requests = [(server.http, "GET /watch?key=web/a", ""), (server.etcd, "POST /v3/watch", &create)];
-        let watches = requests.map(|(address, request, body)| {
-            let mut stream = TcpStream::connect(address).expect("the server is listening");
-            write!(stream, "{request} HTTP/1.0\r\n{login}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
-                .expect("the server reads");
-            stream.set_read_timeout(Some(TIMEOUT)).expect("the timeout is valid");
-            stream.read_exact(&mut [0; 12]).expect("the watch starts");
-            stream
-        });
+        let watches = requests.map(|(address, request, body)| open(address, Some(&login), request, body).1);
         server.as_root(change.0, &change.1);
         server.as_root("PUT /kv/web/a", "afterwards");
         for mut watch in watches {
-            let (mut seen, mut piece) = (String::new(), [0; 4096]);
-            while !seen.contains(r#""canceled":true"#)
-                && let count @ 1.. = watch.read(&mut piece).expect("the watch ends")
+            let mut received = String::new();
+            let mut buffer = [0; 4096];
+            while !received.contains(r#""canceled":true"#)
+                && let count @ 1.. = watch.read(&mut buffer).expect("the watch ends")
             {
-                seen += &String::from_utf8_lossy(&piece[..count]);
-                assert!(!seen.contains("afterwards") && !seen.contains("events"), "{seen}");
+                received += &String::from_utf8_lossy(&buffer[..count]);
+                assert!(!received.contains("afterwards") && !received.contains("events"), "{received}");
             }
         }
         server.as_root(undo.0, &undo.1);
@@ -335,7 +342,7 @@ fn an_open_watch_ends_with_its_permission_or_its_password(server: &Guarded) {
     }
 }
 
-fn log_in(server: &Guarded, user: &str, password: &str) -> String {
+fn log_in(server: &GuardedServer, user: &str, password: &str) -> String {
     send(
         server.etcd,
         "",
@@ -344,16 +351,15 @@ fn log_in(server: &Guarded, user: &str, password: &str) -> String {
     )
 }
 
-fn every_call_reports_an_invalid_token_as_etcd_does(server: &Guarded) {
-    for (_, path, body) in ETCD.iter().filter(|(needs, ..)| *needs != Nothing) {
-        let response =
-            send_with(server.etcd, "Authorization: stale\r\n", &format!("POST /v3/{path}"), &fill(body, "a"));
+fn every_call_reports_an_invalid_token_as_etcd_does(server: &GuardedServer) {
+    for (_, path, body) in ETCD.iter().filter(|(required, ..)| *required != Nothing) {
+        let response = send_with(server.etcd, Some("stale"), &format!("POST /v3/{path}"), &fill(body, "a"));
         let has_code = ["code\":16", "code = Unauthenticated"].iter().any(|code| response.contains(code));
         assert!(has_code && response.contains("etcdserver: invalid auth token"), "{path}: {response}");
     }
 }
 
-fn retries_of_old_passwords_do_not_lock_out_the_right_one(server: &Guarded) {
+fn retries_of_old_passwords_do_not_lock_out_the_right_one(server: &GuardedServer) {
     let passwords = ["last month's", "last year's"];
     passwords.iter().for_each(|password| drop(log_in(server, "ann", password)));
     std::thread::scope(|scope| {
@@ -365,17 +371,17 @@ fn retries_of_old_passwords_do_not_lock_out_the_right_one(server: &Guarded) {
     });
 }
 
-fn guessing_is_slowed_down_for_one_user_only(server: &Guarded) {
-    let began = std::time::Instant::now();
+fn guessing_is_slowed_down_for_one_user_only(server: &GuardedServer) {
+    let start = std::time::Instant::now();
     for guess in 0..6 {
         let response = log_in(server, "ann", &format!("guess {guess}"));
         assert!(response.contains("authentication failed"), "{response}");
         // A colleague's logins from the same address do not help the guesser.
         assert!(log_in(server, "ann", "ann-secret").contains("token"));
     }
-    assert!(began.elapsed() >= Duration::from_millis(1_750));
+    assert!(start.elapsed() >= Duration::from_millis(1_750));
     for user in ["eve", "ann"] {
         assert!(send(server.http, user, "GET /auth", "").starts_with("200"));
     }
-    assert!(server.single.program(1).wait_for_line(r#"action="log in""#).contains(r#"user="ann""#));
+    assert!(server.cluster.program(1).wait_for_line(r#"action="log in""#).contains(r#"user="ann""#));
 }

@@ -1,6 +1,6 @@
 //! The three servers that `kvserver dev` starts.
 
-use crate::{kvserver, number_after, output, port};
+use crate::{http_ok, kvserver, number_after, output, port};
 use kv_cluster::{Cluster, Options};
 use kv_testing::{Program, block_on, wait_for};
 use kvclient::Patience;
@@ -24,13 +24,11 @@ fn dev_runs_three_servers_and_leaves_none_behind() {
 
 fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: &Path) {
     dev.wait_for_line("Ready. Try:");
-    let introduced: Vec<String> = (1..=3).map(|n| dev.wait_for_line(&format!("  s{n}  http://"))).collect();
-    let ports: Vec<u16> = introduced.iter().map(|line| port(line)).collect();
-    let (_, leader) = wait_for("there is a leader", || {
-        http(ports[0], "GET", "/cluster/leader", "").filter(|(status, _)| *status == 200)
-    });
+    let banner_lines: Vec<String> = (1..=3).map(|n| dev.wait_for_line(&format!("  s{n}  http://"))).collect();
+    let ports: Vec<u16> = banner_lines.iter().map(|line| port(line)).collect();
+    let leader = wait_for("there is a leader", || http_ok(ports[0], "GET", "/cluster/leader", ""));
     let leader = number_after(&leader, "\"leader\":\"s") as usize;
-    let victim = Pid::from_raw(number_after(&introduced[leader - 1], "process ").cast_signed());
+    let victim = Pid::from_raw(number_after(&banner_lines[leader - 1], "process ").cast_signed());
 
     let addresses = fs::read_to_string(folder.join("kv-data/servers")).expect("`dev` writes the file");
     let addresses = addresses.lines().map(str::to_owned).collect();
@@ -49,13 +47,13 @@ fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: 
     });
 
     // The message explains how to restart the server; check that those instructions work.
-    let told = dev.wait_for_line(&format!("s{leader} exited"));
-    let again = told.split_once("kvserver run ").expect("the message contains a command").1;
-    let again: Vec<&str> = std::iter::once("run").chain(again.split(' ')).collect();
-    let mut again = Program::start(kvserver(&again).current_dir(folder));
-    let ready = || http(ports[leader - 1], "GET", "/readyz", "").filter(|(status, _)| *status == 200);
+    let message = dev.wait_for_line(&format!("s{leader} exited"));
+    let options = message.split_once("kvserver run ").expect("the message contains a command").1;
+    let arguments: Vec<&str> = std::iter::once("run").chain(options.split(' ')).collect();
+    let mut restarted = Program::start(kvserver(&arguments).current_dir(folder));
+    let ready = || http_ok(ports[leader - 1], "GET", "/readyz", "");
     wait_for("the killed server is back", ready);
-    again.stop();
+    restarted.stop();
 
     dev.signal(Signal::SIGINT);
     assert_eq!(dev.wait_for_exit().code(), Some(0), "{:?}", dev.output_lines());
@@ -66,8 +64,8 @@ fn no_server_outlives_the_terminal(mut dev: Program, folder: &Path) {
     let ports: Vec<u16> = (1..=3).map(|n| port(&dev.wait_for_line(&format!("  s{n}  http://")))).collect();
     dev.wait_for_line("Ready. Try:");
     // A second instance must not change the files that the first one wrote for `kv`.
-    let (code, said, error) = output(kvserver(&["dev"]).current_dir(folder));
-    assert_eq!((code, said.as_str()), (Some(1), ""));
+    let (code, stdout, error) = output(kvserver(&["dev"]).current_dir(folder));
+    assert_eq!((code, stdout.as_str()), (Some(1), ""));
     assert_eq!(
         error,
         "error: another `kvserver dev` is running in kv-data. Stop it, or choose another directory with \

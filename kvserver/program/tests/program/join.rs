@@ -17,17 +17,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tarpc::client::RpcError;
 
 /// A machine with its own directory and address. Its server gets its ID when it joins.
-struct Machine(kv_testing::Cluster);
+struct Machine {
+    cluster: kv_testing::Cluster,
+}
 
 impl Machine {
     fn new() -> Machine {
-        Machine(kv_testing::Cluster::new(1))
+        Machine { cluster: kv_testing::Cluster::new(1) }
     }
 
     fn command(&self, options: &[&str]) -> std::process::Command {
         let mut command =
-            kvserver(&["run", "--api-listen=off", &format!("--cluster-address={}", self.0.address(1))]);
-        command.args(options).current_dir(self.0.folder());
+            kvserver(&["run", "--api-listen=off", &format!("--cluster-address={}", self.cluster.address(1))]);
+        command.args(options).current_dir(self.cluster.folder());
         command
     }
 
@@ -38,14 +40,14 @@ impl Machine {
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.0.folder().join("kv-data/tls").join(name)
+        self.cluster.folder().join("kv-data/tls").join(name)
     }
 
     /// Copies root's files to where the server does not replace them.
     fn copy_root_files(&self) -> Files {
         let [authority, certificate, key] = ["ca.pem", "root.pem", "root-key.pem"].map(|name| {
-            fs::copy(self.file(name), self.0.folder().join(name)).expect("the file exists");
-            self.0.folder().join(name)
+            fs::copy(self.file(name), self.cluster.folder().join(name)).expect("the file exists");
+            self.cluster.folder().join(name)
         });
         Files { authority, certificate, key }
     }
@@ -58,32 +60,33 @@ impl Machine {
         let tls =
             Tls::open(Files { authority: file("ca.pem"), certificate, key }).expect("the files are valid");
         Cluster::new(
-            vec![self.0.address(1).to_string()],
+            vec![self.cluster.address(1).to_string()],
             Options { tls: Some(tls), credentials, ..Options::default() },
         )
     }
 
-    fn ask<T>(&self, call: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>) -> T {
-        let ask = || block_on(async { self.connect(true, None).request(&call).await });
-        wait_for("a server responds", || ask().ok()?.ok())
+    fn request<T>(&self, call: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>) -> T {
+        let send = || block_on(async { self.connect(true, None).request(&call).await });
+        wait_for("a server responds", || send().ok()?.ok())
     }
 
     fn token(&self, seconds: u64) -> String {
         format!(
             "--cluster-token={}",
-            self.ask(async |node| node.join_token(context(), seconds).await).to_text()
+            self.request(async |node| node.join_token(context(), seconds).await).to_text()
         )
     }
 
     fn join_option(&self) -> String {
-        format!("--cluster-join={}", self.0.address(1))
+        format!("--cluster-join={}", self.cluster.address(1))
     }
 }
 
 #[test]
 fn a_token_admits_one_machine() {
-    let [first, second, third, late, foreign] = [(); 5].map(|()| Machine::new());
-    let (founder, _other) = (first.start(&["--security-auto"]), foreign.start(&["--security-auto"]));
+    let [first, second, third, latecomer, foreign] = [(); 5].map(|()| Machine::new());
+    let founder = first.start(&["--security-auto"]);
+    let _other = foreign.start(&["--security-auto"]);
     let grant = AuthChange::GrantRole { user: "root".to_owned(), role: "root".to_owned() };
     let password = || Secret("secret".to_owned());
     let login = |password| Some(Credentials::Password("root".to_owned(), password));
@@ -95,7 +98,7 @@ fn a_token_admits_one_machine() {
         AuthRequest::Enable,
     ] {
         assert!(!is_served(login(password())), "without authentication, a certificate is required");
-        first.ask(async |node| node.auth(context(), request.clone()).await);
+        first.request(async |node| node.auth(context(), request.clone()).await);
     }
     assert_eq!(
         [None, login(Secret("wrong".to_owned())), login(password())].map(is_served),
@@ -103,41 +106,41 @@ fn a_token_admits_one_machine() {
     );
 
     let token = first.token(60);
-    let joined = second.start(&[&first.join_option(), &token]);
-    joined.wait_for_line("joined the cluster as a voter");
-    for (token, why) in [
+    let second_server = second.start(&[&first.join_option(), &token]);
+    second_server.wait_for_line("joined the cluster as a voter");
+    for (token, expected) in [
         (token.clone(), "already been used by s2"),
         (first.token(0), "has expired"),
         (foreign.token(60), "from a different cluster"),
         (token[..100].to_owned(), "incomplete or mistyped"),
     ] {
-        let (code, _, error) = output(&mut late.command(&[&second.join_option(), &token]));
-        assert!(code == Some(2) && error.contains(why) && !error.contains("kvjoin"), "{error}");
+        let (code, _, error) = output(&mut latecomer.command(&[&second.join_option(), &token]));
+        assert!(code == Some(2) && error.contains(expected) && !error.contains("kvjoin"), "{error}");
     }
     // Any server admits further ones, and a restart needs no token.
-    let next = second.token(60);
-    let (code, _, error) = output(&mut late.command(&[&second.join_option(), &next, "--id=s1"]));
+    let next_token = second.token(60);
+    let (code, _, error) = output(&mut latecomer.command(&[&second.join_option(), &next_token, "--id=s1"]));
     assert!(code == Some(2) && error.contains("ID s1 has already been used"), "{error}");
     let mut command = third.command(&[&second.join_option(), "--id=s7"]);
-    command.env("KVSERVER_CLUSTER_TOKEN", next.trim_start_matches("--cluster-token="));
+    command.env("KVSERVER_CLUSTER_TOKEN", next_token.trim_start_matches("--cluster-token="));
     Program::start(&mut command).wait_for_line("joined the cluster as a voter");
-    drop(joined);
+    drop(second_server);
     let _restarted = (second.start(&[&first.join_option(), &token]), third.start(&[]));
-    assert_eq!(third.ask(async |node| node.transfer(context(), Some(Server(7))).await), Server(7));
+    assert_eq!(third.request(async |node| node.transfer(context(), Some(Server(7))).await), Server(7));
     assert!(!founder.output_lines().concat().contains("kvjoin"));
 }
 
 #[test]
 fn contradictory_settings_are_refused_before_anything_is_stored() {
     let machine = Machine::new();
-    for (options, why) in [
+    for (options, expected) in [
         (&["--security-auto", "--cluster-join=127.0.0.1:1"], "cluster.token is missing"),
         (&["--security-auto", "--security-key=key.pem"], "cannot be combined"),
         (&["--security-auto", "--cluster-nodes=s1=127.0.0.1:1"], "both set"),
     ] {
         let (code, _, error) = output(&mut machine.command(options));
-        assert!(code == Some(2) && error.contains(why), "{error}");
-        assert_eq!(machine.0.folder().read_dir().expect("the directory exists").count(), 0);
+        assert!(code == Some(2) && error.contains(expected), "{error}");
+        assert_eq!(machine.cluster.folder().read_dir().expect("the directory exists").count(), 0);
     }
 }
 
@@ -151,11 +154,16 @@ fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
         program.wait_for_line("joined the cluster as a voter");
         program
     });
-    let (early_token, old_files) = (first.token(600), first.copy_root_files());
-    let reach = |request, step| {
+    let early_token = first.token(600);
+    let old_files = first.copy_root_files();
+    let wait_for_step = |request, step| {
         wait_for("the rotation has reached every server", || {
-            let status = third.ask(async |node| node.rotation(context(), request).await);
-            status.steps.iter().all(|(server, at)| *at >= step || status.down.contains(server)).then_some(())
+            let status = third.request(async |node| node.rotation(context(), request).await);
+            status
+                .steps
+                .iter()
+                .all(|(server, current)| *current >= step || status.down.contains(server))
+                .then_some(())
         });
     };
     let is_done = AtomicBool::new(false);
@@ -173,17 +181,17 @@ fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
         let rotation = scope.spawn(|| {
             let _stop_writing = SetOnDrop(&is_done);
             // The leader dies with the only copy of the new key, or just after it has handed it on.
-            first.ask(async |node| node.rotation(context(), RotationRequest::Start).await);
+            first.request(async |node| node.rotation(context(), RotationRequest::Start).await);
             founder.signal(Signal::SIGKILL);
-            reach(RotationRequest::Start, Step::TrustsBoth);
+            wait_for_step(RotationRequest::Start, Step::TrustsBoth);
             let restarted = first.start(&[]);
-            reach(RotationRequest::Start, Step::TrustsBoth);
-            third.ask(async |node| node.rotation(context(), RotationRequest::Finish).await);
+            wait_for_step(RotationRequest::Start, Step::TrustsBoth);
+            third.request(async |node| node.rotation(context(), RotationRequest::Finish).await);
             others[0].signal(Signal::SIGKILL);
-            reach(RotationRequest::Finish, Step::Finished);
+            wait_for_step(RotationRequest::Finish, Step::Finished);
             others[0] = second.start(&[]);
-            second.ask(async |node| node.transfer(context(), Some(Server(2))).await);
-            reach(RotationRequest::Finish, Step::Finished);
+            second.request(async |node| node.transfer(context(), Some(Server(2))).await);
+            wait_for_step(RotationRequest::Finish, Step::Finished);
             restarted
         });
         labrpc::real::run(write).expect("a runtime");
@@ -195,14 +203,15 @@ fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
         fs::write(&old_files.authority, trusted).expect("the file is writable");
         let tls = Tls::open(old_files.clone()).ok();
         let options = Options { tls, ..Options::default() };
-        let members = async { Cluster::new(vec![machine.0.address(1).to_string()], options).members().await };
+        let members =
+            async { Cluster::new(vec![machine.cluster.address(1).to_string()], options).members().await };
         let error = block_on(members).expect_err("the old CA is not trusted");
         assert!(error.to_string().contains("rejected the client certificate"), "{error}");
     }
     others[1].wait_for_line("refused a client: its certificate was not issued by a trusted CA");
-    let late = Machine::new();
-    assert_eq!(output(&mut late.command(&[&third.join_option(), &early_token])).0, Some(2));
-    late.start(&[&third.join_option(), &third.token(60)]).wait_for_line("joined the cluster as a voter");
+    let latecomer = Machine::new();
+    assert_eq!(output(&mut latecomer.command(&[&third.join_option(), &early_token])).0, Some(2));
+    latecomer.start(&[&third.join_option(), &third.token(60)]).wait_for_line("joined the cluster as a voter");
 }
 
 /// Sets a flag, also during a panic.

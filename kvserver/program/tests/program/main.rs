@@ -26,13 +26,18 @@ fn output(command: &mut Command) -> (Option<i32>, String, String) {
     (status.code(), text(stdout), text(stderr))
 }
 
-/// Returns the number after `before` in a line.
-fn number_after(line: &str, before: &str) -> u32 {
-    let (_, rest) = line.split_once(before).unwrap_or_else(|| panic!("no `{before}` in {line}"));
+/// Returns the number after `marker` in a line.
+fn number_after(line: &str, marker: &str) -> u32 {
+    let (_, rest) = line.split_once(marker).unwrap_or_else(|| panic!("no `{marker}` in {line}"));
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-    digits.parse().unwrap_or_else(|_| panic!("no number after `{before}` in {line}"))
+    digits.parse().unwrap_or_else(|_| panic!("no number after `{marker}` in {line}"))
 }
 
 fn port(line: &str) -> u16 {
     u16::try_from(number_after(line, "http://127.0.0.1:")).expect("a port")
+}
+
+/// Sends an HTTP request, and returns the body if the status is 200.
+fn http_ok(port: u16, method: &str, path: &str, body: &str) -> Option<String> {
+    labrpc::process::http(port, method, path, body).filter(|(status, _)| *status == 200).map(|(_, body)| body)
 }

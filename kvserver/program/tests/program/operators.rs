@@ -31,31 +31,32 @@ fn environment(text: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Returns the output of `kvserver check` for a server with this environment.
-fn check<'a>(environment: impl Iterator<Item = (&'a str, &'a str)>, replaced: &[(&str, &str)]) -> String {
-    let value = |text: &str| replaced.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new));
+fn check<'a>(environment: impl Iterator<Item = (&'a str, &'a str)>, replacements: &[(&str, &str)]) -> String {
+    let value =
+        |text: &str| replacements.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new));
     let environment = environment.map(|(name, text)| (name, value(text)));
-    let (code, said, mistakes) = output(kvserver(&["check"]).envs(environment));
-    assert_eq!(code, Some(0), "{mistakes}");
-    said
+    let (code, stdout, stderr) = output(kvserver(&["check"]).envs(environment));
+    assert_eq!(code, Some(0), "{stderr}");
+    stdout
 }
 
 #[test]
 fn compose_settings_are_valid_with_and_without_certificates() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     create_certificates(folder.path(), &["s1", "s2", "s3"]);
-    let replaced = [("/certificates", folder.path().to_str().expect("the path is valid UTF-8"))];
+    let replacements = [("/certificates", folder.path().to_str().expect("the path is valid UTF-8"))];
     let plain = include_str!("../../deploy/compose.yaml");
     let protected = include_str!("../../deploy/compose.tls.yaml");
     for server in ["1", "2", "3"] {
-        let of = |text: &'static str| {
-            let (all, services) = text.split_once("\nservices:").expect("the file has services");
-            let own = services.split("\n  kv").find_map(|service| service.strip_prefix(server));
-            environment(all).chain(environment(own.expect("the service exists")))
+        let server_environment = |text: &'static str| {
+            let (shared, services) = text.split_once("\nservices:").expect("the file has services");
+            let section = services.split("\n  kv").find_map(|service| service.strip_prefix(server));
+            environment(shared).chain(environment(section.expect("the service exists")))
         };
-        let listens = format!("\ns{server} listens on kv{server}:7001; HTTP: 0.0.0.0:8080");
-        assert!(check(of(plain), &[]).contains(&listens));
-        let said = check(of(plain).chain(of(protected)), &replaced);
-        assert!(said.contains(&listens) && !said.contains("anyone who can reach it"), "{said}");
+        let expected = format!("\ns{server} listens on kv{server}:7001; HTTP: 0.0.0.0:8080");
+        assert!(check(server_environment(plain), &[]).contains(&expected));
+        let stdout = check(server_environment(plain).chain(server_environment(protected)), &replacements);
+        assert!(stdout.contains(&expected) && !stdout.contains("anyone who can reach it"), "{stdout}");
     }
 }
 
@@ -63,26 +64,29 @@ fn compose_settings_are_valid_with_and_without_certificates() {
 fn pod_settings_are_valid_with_and_without_certificates() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     create_certificates(folder.path(), &["s1", "s2", "s3", "s4", "s5"]);
-    let here = folder.path().to_str().expect("the path is valid UTF-8");
+    let folder_path = folder.path().to_str().expect("the path is valid UTF-8");
     let plain = include_str!("../../deploy/kubernetes.yaml").to_owned();
     // The file itself recommends this.
     let protected = plain.lines().filter(|line| !line.contains("UNPROTECTED")).collect::<Vec<_>>();
     let protected = protected.join("\n").replace("#TLS ", "");
-    for (text, warns) in [(plain, true), (protected, false)] {
+    for (text, expects_warning) in [(plain, true), (protected, false)] {
         for (pod, server) in [("kv-0", "s1"), ("kv-1", "s2"), ("kv-2", "s3"), ("kv-3", "s4"), ("kv-4", "s5")]
         {
-            let (_, own) = text.split_once(&format!("\n  {pod}.yaml: |\n")).expect("each pod has a file");
-            let own: Vec<_> = own.lines().map_while(|line| line.strip_prefix("    ")).collect();
+            let (_, section) = text.split_once(&format!("\n  {pod}.yaml: |\n")).expect("each pod has a file");
+            let section: Vec<_> = section.lines().map_while(|line| line.strip_prefix("    ")).collect();
             fs::write(
                 folder.path().join(format!("{pod}.yaml")),
-                own.join("\n").replace("/certificates", here),
+                section.join("\n").replace("/certificates", folder_path),
             )
             .expect("the file is written");
-            let replaced = [("/certificates", here), ("/settings", here), ("$(POD)", pod)];
-            let said = check(environment(&text), &replaced);
-            let listens =
+            let replacements = [("/certificates", folder_path), ("/settings", folder_path), ("$(POD)", pod)];
+            let stdout = check(environment(&text), &replacements);
+            let expected =
                 format!("\n{server} listens on 0.0.0.0:7001; HTTP: 0.0.0.0:8080; health: 0.0.0.0:8090");
-            assert!(said.contains(&listens) && said.contains("anyone who can reach it") == warns, "{said}");
+            assert!(
+                stdout.contains(&expected) && stdout.contains("anyone who can reach it") == expects_warning,
+                "{stdout}"
+            );
         }
     }
 }

@@ -35,14 +35,18 @@ fn restore(folder: &Path, options: &[&str], file: &[u8]) -> (Option<i32>, String
 
 #[test]
 fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
-    for bumps in [false, true] {
-        let mut single = Cluster::new(1);
-        let (nodes, etcd) = (format!("--cluster-nodes=s1={}", single.address(1)), single.etcd_address(1));
-        let (code, said) =
-            restore(single.folder(), &[&nodes, "--bump-revision"][..1 + usize::from(bumps)], SNAPSHOT);
-        assert!(code == Some(0) && said.starts_with("restored 3 keys"), "{said}");
-        let mut command = single.command(env!("CARGO_BIN_EXE_kvserver"), 1);
-        single.start_program(1, command.args(["--api-listen=off", &format!("--etcd-listen={etcd}")]));
+    for bump_revision in [false, true] {
+        let mut cluster = Cluster::new(1);
+        let nodes = format!("--cluster-nodes=s1={}", cluster.address(1));
+        let etcd = cluster.etcd_address(1);
+        let (code, output) = restore(
+            cluster.folder(),
+            &[&nodes, "--bump-revision"][..1 + usize::from(bump_revision)],
+            SNAPSHOT,
+        );
+        assert!(code == Some(0) && output.starts_with("restored 3 keys"), "{output}");
+        let mut command = cluster.command(env!("CARGO_BIN_EXE_kvserver"), 1);
+        cluster.start_program(1, command.args(["--api-listen=off", &format!("--etcd-listen={etcd}")]));
         let call = |path: &str, body| {
             let response = || {
                 http(etcd.port(), "POST", &format!("/v3/{path}"), body).filter(|(status, _)| *status != 503)
@@ -58,7 +62,7 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
             let response = call(path, body);
             assert!(response.contains(expected), "{path} {body}: {response}");
         }
-        assert_eq!(call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#), !bumps);
+        assert_eq!(call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#), !bump_revision);
 
         // etcd cannot skip revisions, so in a snapshot for it, they are compacted.
         let part = |line: &str| {
@@ -69,7 +73,7 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
         let backup = kv_node::etcd::EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
         let store = kv_node::replication::load(&*backup).expect("the backup is valid").machine.store;
         let read = |revision| store.read(&Read { revision: Some(revision), ..Read::of(Keys::all()) });
-        assert_eq!(matches!(read(9), Err(Refusal::Compacted(_))), bumps);
+        assert_eq!(matches!(read(9), Err(Refusal::Compacted(_))), bump_revision);
         assert!(read(store.revision() - 1).is_ok());
     }
 }
@@ -78,7 +82,7 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
 fn unusable_input_is_explained_and_leaves_nothing_behind() {
     let mut modified = SNAPSHOT.to_vec();
     modified[20_000] ^= 1;
-    for (file, why) in [
+    for (file, expected) in [
         (&modified[..], "truncated or corrupted"),
         (&SNAPSHOT[..SNAPSHOT.len() - 1], "truncated or corrupted"),
         (&SNAPSHOT[..8_192], "truncated or corrupted"),
@@ -87,8 +91,8 @@ fn unusable_input_is_explained_and_leaves_nothing_behind() {
         (b"{}", "not a backup file"),
     ] {
         let folder = tempfile::tempdir().expect("a temporary directory");
-        let (code, said) = restore(folder.path(), &[], file);
-        assert!(code == Some(2) && said.contains(why), "{said}");
+        let (code, output) = restore(folder.path(), &[], file);
+        assert!(code == Some(2) && output.contains(expected), "{output}");
         assert_eq!(folder.path().read_dir().expect("the directory exists").count(), 0);
     }
 }

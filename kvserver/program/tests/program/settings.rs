@@ -11,6 +11,10 @@ fn temp_dir() -> TempDir {
     tempfile::tempdir().expect("a temporary directory")
 }
 
+fn write_config(folder: &TempDir, contents: impl AsRef<[u8]>) {
+    fs::write(folder.path().join("node.yaml"), contents).expect("the file is written");
+}
+
 const THREE_SERVERS: &str = "cluster:
   nodes:
     - id: s1
@@ -35,20 +39,20 @@ fn reported_setting(text: &str, name: &str) -> Vec<String> {
 #[test]
 fn options_override_environment_and_file() {
     let folder = temp_dir();
-    fs::write(folder.path().join("node.yaml"), THREE_SERVERS).expect("the file is written");
+    write_config(&folder, THREE_SERVERS);
     let mut check = kvserver(&["check", "--config", "node.yaml", "--id", "2", "--raft-max-entries", "7"]);
     check.env("KVSERVER_RAFT_MAX_ENTRIES", "8").env("KVSERVER_RAFT_HEARTBEAT", "20ms").current_dir(&folder);
-    let (code, said, mistakes) = output(&mut check);
-    assert_eq!((code, mistakes.as_str()), (Some(0), ""));
-    assert_eq!(reported_setting(&said, "raft.max-entries"), ["7", "--raft-max-entries"]);
-    assert_eq!(reported_setting(&said, "raft.heartbeat"), ["20ms", "KVSERVER_RAFT_HEARTBEAT"]);
-    assert_eq!(reported_setting(&said, "raft.election-timeout"), ["1s", "node.yaml:8"]);
-    assert_eq!(reported_setting(&said, "storage.fsync"), ["true", "default"]);
+    let (code, stdout, stderr) = output(&mut check);
+    assert_eq!((code, stderr.as_str()), (Some(0), ""));
+    assert_eq!(reported_setting(&stdout, "raft.max-entries"), ["7", "--raft-max-entries"]);
+    assert_eq!(reported_setting(&stdout, "raft.heartbeat"), ["20ms", "KVSERVER_RAFT_HEARTBEAT"]);
+    assert_eq!(reported_setting(&stdout, "raft.election-timeout"), ["1s", "node.yaml:8"]);
+    assert_eq!(reported_setting(&stdout, "storage.fsync"), ["true", "default"]);
     assert!(
-        said.ends_with(
+        stdout.ends_with(
             "\ns2 listens on 127.0.0.1:7002; HTTP: 127.0.0.1:8082; health: off; data: kv-data/s2\n"
         ),
-        "{said}"
+        "{stdout}"
     );
 }
 
@@ -60,11 +64,11 @@ fn settings_file_may_use_a_bom_crlf_or_utf16() {
     for (n, bytes) in
         [format!("\u{feff}{THREE_SERVERS}").into_bytes(), windows.into_bytes(), utf16].iter().enumerate()
     {
-        fs::write(folder.path().join("node.yaml"), bytes).expect("the file is written");
-        let (code, said, _) =
+        write_config(&folder, bytes);
+        let (code, stdout, _) =
             output(kvserver(&["check", "--config", "node.yaml", "--id", "s3"]).current_dir(&folder));
         assert_eq!(
-            (code, reported_setting(&said, "raft.heartbeat")[1].as_str()),
+            (code, reported_setting(&stdout, "raft.heartbeat")[1].as_str()),
             (Some(0), "node.yaml:9"),
             "{n}"
         );
@@ -74,14 +78,14 @@ fn settings_file_may_use_a_bom_crlf_or_utf16() {
 #[test]
 fn settings_file_errors_include_line_numbers() {
     let folder = temp_dir();
-    let said = |text: &str| {
-        fs::write(folder.path().join("node.yaml"), text).expect("the file is written");
-        let (code, _, said) = output(kvserver(&["run", "--config", "node.yaml"]).current_dir(&folder));
-        assert_eq!(code, Some(2), "{said}");
-        said
+    let run = |text: &str| {
+        write_config(&folder, text);
+        let (code, _, stderr) = output(kvserver(&["run", "--config", "node.yaml"]).current_dir(&folder));
+        assert_eq!(code, Some(2), "{stderr}");
+        stderr
     };
     assert_eq!(
-        said(
+        run(
             "cluster:
   nodes:
     - {id: s1, adress: 127.0.0.1:7001}
@@ -105,13 +109,13 @@ error: node.yaml:10: unknown setting storge; did you mean storage?
 "
     );
     assert_eq!(
-        said("raft:\n\theartbeat: 1s\n"),
+        run("raft:\n\theartbeat: 1s\n"),
         "error: node.yaml:2: the line is indented with a tab. Use spaces\n"
     );
-    assert_eq!(said(""), "error: node.yaml:1: the file contains no settings\n");
-    assert_eq!(said("id: s1\nid: s2\n"), "error: node.yaml:2: duplicate id; first set on line 1\n");
+    assert_eq!(run(""), "error: node.yaml:1: the file contains no settings\n");
+    assert_eq!(run("id: s1\nid: s2\n"), "error: node.yaml:2: duplicate id; first set on line 1\n");
     assert_eq!(
-        said("- id: s1\n"),
+        run("- id: s1\n"),
         "error: node.yaml:1: expected sections, for example `cluster:` with `nodes:`\n"
     );
 }
@@ -126,27 +130,28 @@ fn server_lists_are_accepted_in_every_notation() {
         "[s1=127.0.0.1:7001, s2=127.0.0.2:7001]",
         "s1=127.0.0.1:7001,s2=127.0.0.2:7001",
     ] {
-        fs::write(folder.path().join("node.yaml"), format!("cluster:\n  nodes: {nodes}\n"))
-            .expect("the file is written");
+        write_config(&folder, format!("cluster:\n  nodes: {nodes}\n"));
         let check = ["check", "--config", "node.yaml", "--id", "s2"];
-        let (code, said, mistakes) = output(kvserver(&check).current_dir(&folder));
-        assert_eq!((code, mistakes.as_str()), (Some(0), ""), "{nodes}");
-        assert!(said.contains("\ns2 listens on 127.0.0.2:7001;"), "{said}");
+        let (code, printed, stderr) = output(kvserver(&check).current_dir(&folder));
+        assert_eq!((code, stderr.as_str()), (Some(0), ""), "{nodes}");
+        assert!(printed.contains("\ns2 listens on 127.0.0.2:7001;"), "{printed}");
     }
-    fs::write(folder.path().join("node.yaml"), "cluster: {nodes: {s1: {adress: x}}}\n")
-        .expect("the file is written");
-    let (code, _, said) = output(kvserver(&["check", "--config", "node.yaml"]).current_dir(&folder));
+    write_config(&folder, "cluster: {nodes: {s1: {adress: x}}}\n");
+    let (code, _, printed) = output(kvserver(&["check", "--config", "node.yaml"]).current_dir(&folder));
     assert_eq!(code, Some(2));
-    assert_eq!(said, "error: node.yaml:1: unknown setting adress in cluster.nodes; did you mean address?\n");
+    assert_eq!(
+        printed,
+        "error: node.yaml:1: unknown setting adress in cluster.nodes; did you mean address?\n"
+    );
 }
 
 #[test]
 fn names_counting_from_0_resolve_as_in_the_list() {
-    let said = |command: &mut Command| {
-        let (code, said, mistakes) = output(command);
-        (code, said.lines().last().unwrap_or_default().to_owned() + &mistakes)
+    let run = |command: &mut Command| {
+        let (code, printed, stderr) = output(command);
+        (code, printed.lines().last().unwrap_or_default().to_owned() + &stderr)
     };
-    let three = |prefix: &str, digits: usize| -> String {
+    let three_nodes = |prefix: &str, digits: usize| -> String {
         let node = |n| format!("{prefix}{n:0digits$}=127.0.0.{}:7001", n + 1);
         (0..3).map(node).collect::<Vec<_>>().join(",")
     };
@@ -159,17 +164,17 @@ fn names_counting_from_0_resolve_as_in_the_list() {
         ("s", 1, "s2", "s3"),
         ("kv2-", 1, "kv2-1", "s2"),
     ] {
-        let nodes = three(prefix, digits);
-        let (code, said) = said(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", id]));
-        assert_eq!(code, Some(0), "{said}");
-        assert!(said.starts_with(&format!("{server} listens on ")), "{id} of {nodes}: {said}");
+        let nodes = three_nodes(prefix, digits);
+        let (code, printed) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", id]));
+        assert_eq!(code, Some(0), "{printed}");
+        assert!(printed.starts_with(&format!("{server} listens on ")), "{id} of {nodes}: {printed}");
     }
-    let nodes = three("kv-", 1);
-    let (code, said) = said(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", "kv-3"]));
+    let nodes = three_nodes("kv-", 1);
+    let (code, printed) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", "kv-3"]));
     assert_eq!(code, Some(2));
     assert!(
-        said.ends_with("unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
-        "{said}"
+        printed.ends_with("unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
+        "{printed}"
     );
 }
 
@@ -178,30 +183,29 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     let folder = temp_dir();
     let home = folder.path().join("user");
     let home = home.to_str().expect("the path is valid UTF-8");
-    fs::write(folder.path().join("node.yaml"), "storage: {data: ~/kv}\nlog: {folder: \"~\"}\n")
-        .expect("the file is written");
-    let check = |home: Option<&str>, more: &[&str]| {
+    write_config(&folder, "storage: {data: ~/kv}\nlog: {folder: \"~\"}\n");
+    let check = |home: Option<&str>, options: &[&str]| {
         let mut command = kvserver(&["check", "--config", "node.yaml"]);
-        command.args(more).current_dir(&folder).env_remove("HOME").envs(home.map(|home| ("HOME", home)));
+        command.args(options).current_dir(&folder).env_remove("HOME").envs(home.map(|home| ("HOME", home)));
         output(&mut command)
     };
-    let (code, said, _) = check(Some(home), &["--storage-trace=~/trace"]);
+    let (code, printed, _) = check(Some(home), &["--storage-trace=~/trace"]);
     assert_eq!(code, Some(0));
-    assert_eq!(reported_setting(&said, "storage.data")[0], format!("{home}/kv"));
-    assert_eq!(reported_setting(&said, "log.folder")[0], home);
-    assert_eq!(reported_setting(&said, "storage.trace")[0], format!("{home}/trace"));
-    for (home, more, why) in [
+    assert_eq!(reported_setting(&printed, "storage.data")[0], format!("{home}/kv"));
+    assert_eq!(reported_setting(&printed, "log.folder")[0], home);
+    assert_eq!(reported_setting(&printed, "storage.trace")[0], format!("{home}/trace"));
+    for (home, options, expected) in [
         (None, &[][..], "HOME is not an absolute path"),
         (Some("relative"), &[], "HOME is not an absolute path"),
         (Some(home), &["--storage-data=~other/kv"], "other users' home directories are not expanded"),
         (Some(home), &["--storage-data=$HOME/kv"], "variables are not expanded"),
     ] {
-        let (code, _, said) = check(home, more);
-        assert!(code == Some(2) && said.contains(why), "{said}");
+        let (code, _, printed) = check(home, options);
+        assert!(code == Some(2) && printed.contains(expected), "{printed}");
     }
     let mut dev = kvserver(&["dev", "--data=~/kv"]);
-    let (code, _, said) = output(dev.current_dir(&folder).env_remove("HOME"));
-    assert!(code == Some(2) && said.contains("HOME is not an absolute path"), "{said}");
+    let (code, _, printed) = output(dev.current_dir(&folder).env_remove("HOME"));
+    assert!(code == Some(2) && printed.contains("HOME is not an absolute path"), "{printed}");
     assert!(!folder.path().join("~").exists());
     // Data that an earlier version wrote there is still used.
     fs::create_dir_all(folder.path().join("~/kv")).expect("a temporary directory");
@@ -216,10 +220,10 @@ fn unknown_variables_are_rejected_with_a_suggestion() {
         let mut command = kvserver(&[command]);
         command.env("KVSERVER_CLUSTER_NOEDS", "s1=127.0.0.1:1,s2=127.0.0.1:2").env("KVSERVER_NODES", "s1");
         command.env("KVSERVER_XYZ", "1").current_dir(&folder);
-        let (code, _, said) = output(&mut command);
-        assert_eq!(code, Some(2), "{said}");
+        let (code, _, stderr) = output(&mut command);
+        assert_eq!(code, Some(2), "{stderr}");
         assert_eq!(
-            said,
+            stderr,
             "error: unknown variable KVSERVER_CLUSTER_NOEDS; did you mean KVSERVER_CLUSTER_NODES?
 error: unknown variable KVSERVER_NODES; did you mean KVSERVER_CLUSTER_NODES?
 error: unknown variable KVSERVER_XYZ; `kvserver run --help` lists all settings (--raft-heartbeat is KVSERVER_RAFT_HEARTBEAT)
@@ -236,17 +240,18 @@ error: unknown variable KVSERVER_XYZ; `kvserver run --help` lists all settings (
 #[test]
 fn check_refuses_what_run_refuses() {
     let folder = temp_dir();
-    let said = |command: &[&str], options: &[&str]| {
-        let (code, _, said) = output(kvserver(command).args(options).current_dir(&folder));
-        (code, said)
+    let run = |command: &[&str], options: &[&str]| {
+        let (code, _, stderr) = output(kvserver(command).args(options).current_dir(&folder));
+        (code, stderr)
     };
     // No other program can use this port during the test.
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let taken = taken.local_addr().expect("the socket is bound");
-    let (node, http) = (format!("--cluster-nodes=s1={taken}"), format!("--api-listen={taken}"));
+    let used_address = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let used_address = used_address.local_addr().expect("the socket is bound");
+    let node = format!("--cluster-nodes=s1={used_address}");
+    let http = format!("--api-listen={used_address}");
     let free = ["--cluster-nodes=s1=127.0.0.1:0", "--api-listen=127.0.0.1:0"];
     let files = ["--security-authority=ca.pem", "--security-certificate=s1.pem", "--security-key=s1-key.pem"];
-    for (options, mistake) in [
+    for (options, expected) in [
         (
             [&free[..], &["--raft-heartbeat=150ms"]],
             "raft.election-timeout (300ms, default) must be more than twice",
@@ -255,47 +260,47 @@ fn check_refuses_what_run_refuses() {
         ([&[&node], &[&http]], "cluster.listen and api.listen have the same address, 127.0.0.1:"),
     ] {
         let options = options.concat();
-        let checked = said(&["check"], &options);
-        assert_eq!(checked, said(&["run", "--until-stdin-closes"], &options));
-        assert!(checked.0 == Some(2) && checked.1.contains(mistake), "{checked:?}");
+        let check_result = run(&["check"], &options);
+        assert_eq!(check_result, run(&["run", "--until-stdin-closes"], &options));
+        assert!(check_result.0 == Some(2) && check_result.1.contains(expected), "{check_result:?}");
     }
 }
 
 #[test]
 fn inconsistent_settings_are_rejected() {
-    let said = |options: &[&str]| {
+    let run = |options: &[&str]| {
         let folder = temp_dir();
-        let (code, out, said) = output(kvserver(&["run"]).args(options).current_dir(&folder));
-        assert_eq!((code, out.as_str()), (Some(2), ""), "{said}");
+        let (code, stdout, stderr) = output(kvserver(&["run"]).args(options).current_dir(&folder));
+        assert_eq!((code, stdout.as_str()), (Some(2), ""), "{stderr}");
         assert_eq!(
             fs::read_dir(&folder).expect("a temporary directory").count(),
             0,
             "the server has written files"
         );
-        said
+        stderr
     };
-    let three = "s1=127.0.0.1:7001,s2=127.0.0.1:7002,s3=127.0.0.1:7003";
+    let three_nodes = "s1=127.0.0.1:7001,s2=127.0.0.1:7002,s3=127.0.0.1:7003";
     assert_eq!(
-        said(&["--cluster-nodes", three]),
+        run(&["--cluster-nodes", three_nodes]),
         "error: set this server's ID with --id or KVSERVER_ID. Servers in the cluster: s1, s2, s3\n"
     );
     assert_eq!(
-        said(&["--cluster-nodes", three, "--id", "s4"]),
+        run(&["--cluster-nodes", three_nodes, "--id", "s4"]),
         "error: --id: unknown server s4; servers in the cluster: s1, s2, s3\n"
     );
     assert_eq!(
-        said(&["--raft-heartbeat", "200ms"]),
+        run(&["--raft-heartbeat", "200ms"]),
         "error: raft.election-timeout (300ms, default) must be more than twice raft.heartbeat (200ms, \
          --raft-heartbeat); otherwise, a single late heartbeat starts an election\n"
     );
     assert_eq!(
-        said(&["--api-listen", "0.0.0.0:0"]),
+        run(&["--api-listen", "0.0.0.0:0"]),
         "error: api.listen is 0.0.0.0:0, which other machines can reach. They could read and change every \
          key. Use TLS (--security-auto, or `kv tls init`), or allow this with \
          --security-unprotected if the network is trusted\n"
     );
     assert_eq!(
-        said(&["--security-key", "k"]),
+        run(&["--security-key", "k"]),
         "error: security.authority is missing; TLS requires security.authority, security.certificate, \
          security.key\n"
     );
@@ -312,11 +317,11 @@ fn example_settings_are_valid_on_every_server() {
             .replace("/etc/kvserver", certificates)
             .replace("server.pem", &format!("{id}.pem"))
             .replace("server-key.pem", &format!("{id}-key.pem"));
-        fs::write(folder.path().join("node.yaml"), settings).expect("the file is written");
+        write_config(&folder, settings);
         let mut check = kvserver(&["check", "--config", "node.yaml", "--id", id]);
         check.args(["--cluster-listen=127.0.0.1:0", "--api-listen=127.0.0.1:0"]).current_dir(&folder);
-        let (code, said, mistakes) = output(&mut check);
-        assert_eq!((code, mistakes.as_str()), (Some(0), ""));
-        assert!(said.contains(&format!("\n{id} listens on ")) && !said.contains("Warning"), "{said}");
+        let (code, stdout, stderr) = output(&mut check);
+        assert_eq!((code, stderr.as_str()), (Some(0), ""));
+        assert!(stdout.contains(&format!("\n{id} listens on ")) && !stdout.contains("Warning"), "{stdout}");
     }
 }

@@ -50,11 +50,11 @@ impl MixedCluster {
 
     /// Starts servers that use the certificates in this directory, if one is given.
     pub(super) fn start_with_tls(versions: [Version; 3], tls: Option<PathBuf>) -> MixedCluster {
-        let mut three = MixedCluster { servers: Cluster::new(3), tls };
+        let mut cluster = MixedCluster { servers: Cluster::new(3), tls };
         for (server, version) in (1..).zip(versions) {
-            three.run(server, version);
+            cluster.run(server, version);
         }
-        three
+        cluster
     }
 
     /// Starts a server with its existing data.
@@ -78,8 +78,8 @@ impl MixedCluster {
 
     /// Stops a server once it is safe to do so, and restarts it with a different version.
     pub(super) fn switch_version(&mut self, server: u8, version: Version) {
-        for asking in [Old, New] {
-            self.kv(asking).run_ok(&format!("cluster may-stop s{server} --wait"));
+        for client_version in [Old, New] {
+            self.kv(client_version).run_ok(&format!("cluster may-stop s{server} --wait"));
         }
         self.servers.stop(server);
         self.run(server, version);
@@ -89,8 +89,8 @@ impl MixedCluster {
     fn switch_all(&mut self, version: Version) {
         for server in 1..=3 {
             self.switch_version(server, version);
-            for asking in [Old, New] {
-                self.kv(asking).run_all_commands(server);
+            for client_version in [Old, New] {
+                self.kv(client_version).run_all_commands(server);
             }
         }
     }
@@ -120,25 +120,25 @@ impl Kv {
     /// Runs a command. Returns whether it succeeded, and its output.
     pub(super) fn run(&self, command: &str) -> (bool, String) {
         let output = self.command(command).stdin(Stdio::null()).output().expect("kv starts");
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8(said).expect("the output is text").trim().to_owned())
+        let message = [output.stdout, output.stderr].concat();
+        (output.status.success(), String::from_utf8(message).expect("the output is text").trim().to_owned())
     }
 
     /// Runs a command that must succeed.
     pub(super) fn run_ok(&self, command: &str) -> String {
-        let (done, said) = self.run(command);
-        assert!(done, "{} {command}: {said}", self.program.display());
-        said
+        let (succeeded, message) = self.run(command);
+        assert!(succeeded, "{} {command}: {message}", self.program.display());
+        message
     }
 
     /// Retries a command until it succeeds.
     pub(super) fn retry(&self, command: &str) -> String {
-        let since = Instant::now();
+        let start = Instant::now();
         loop {
             match self.run(command) {
-                (true, said) => return said,
-                (false, said) => {
-                    assert!(since.elapsed() < TIMEOUT, "{} {command}: {said}", self.program.display())
+                (true, message) => return message,
+                (false, message) => {
+                    assert!(start.elapsed() < TIMEOUT, "{} {command}: {message}", self.program.display())
                 }
             }
         }
@@ -170,9 +170,35 @@ impl Kv {
     }
 }
 
-/// Appends increasing numbers to a key until `end` is set. Returns the expected value.
-pub(super) fn append(kv: &Kv, key: &str, end: &AtomicBool) -> String {
-    let numbers = (1..).take_while(|_| !end.load(Ordering::Relaxed));
+/// Runs `change` on a cluster of released servers while both versions of `kv` append to a key each. Then
+/// passes each key and its expected value to `check`, with both clients.
+pub(super) fn run_under_load(
+    change: impl FnOnce(&mut MixedCluster),
+    check: impl Fn(&Kv, &str, &str),
+) -> MixedCluster {
+    let mut cluster = MixedCluster::start([Old; 3]);
+    let clients = [Old, New].map(|version| cluster.kv(version));
+    clients[0].retry("status");
+    clients[0].run_ok("put before kept");
+    let stop = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let writers = clients.each_ref().map(|kv| (kv.name(), scope.spawn(|| append(kv, kv.name(), &stop))));
+        // After a panic, the other threads must still stop.
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| change(&mut cluster)));
+        stop.store(true, Ordering::Relaxed);
+        let expected = writers.map(|(key, writer)| (key, writer.join().expect("every append succeeds")));
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        for (key, value) in expected {
+            clients.iter().for_each(|kv| check(kv, key, &value));
+        }
+    });
+    assert_eq!(clients[1].run_ok("get before"), "kept");
+    cluster
+}
+
+/// Appends increasing numbers to a key until `stop` is set. Returns the expected value.
+fn append(kv: &Kv, key: &str, stop: &AtomicBool) -> String {
+    let numbers = (1..).take_while(|_| !stop.load(Ordering::Relaxed));
     numbers
         .map(|number| {
             kv.run_ok(&format!("append {key} {number},"));
@@ -184,32 +210,14 @@ pub(super) fn append(kv: &Kv, key: &str, end: &AtomicBool) -> String {
 #[test]
 #[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
 fn rolling_upgrade_and_downgrade_lose_no_writes() {
-    let mut three = MixedCluster::start([Old; 3]);
-    let clients = [Old, New].map(|version| three.kv(version));
-    clients[0].retry("status");
-    clients[0].run_ok("put before kept");
-    let end = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let working = clients.each_ref().map(|kv| {
-            let (key, end) = (kv.name(), &end);
-            (key, scope.spawn(move || append(kv, key, end)))
-        });
-        // After a panic, the other threads must still stop.
-        let changed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            three.switch_all(New);
-            three.switch_all(Old);
-        }));
-        end.store(true, Ordering::Relaxed);
-        for (key, client) in working {
-            let written = client.join().expect("every append succeeds");
-            assert!(changed.is_err() || written.len() > 100, "too few writes: {written}");
-            for kv in &clients {
-                assert!(changed.is_err() || kv.run_ok(&format!("get {key}")) == written, "{key} lost writes");
-            }
-        }
-        changed.unwrap_or_else(|why| std::panic::resume_unwind(why));
+    let upgrade_and_downgrade = |cluster: &mut MixedCluster| {
+        cluster.switch_all(New);
+        cluster.switch_all(Old);
+    };
+    run_under_load(upgrade_and_downgrade, |kv, key, expected| {
+        assert!(expected.len() > 100, "too few writes: {expected}");
+        assert!(kv.run_ok(&format!("get {key}")) == expected, "{key} lost writes");
     });
-    assert_eq!(clients[1].run_ok("get before"), "kept");
 }
 
 #[test]
@@ -218,9 +226,9 @@ fn cluster_with_one_released_server_can_be_created() {
     for old in 0..3 {
         let mut versions = [New; 3];
         versions[usize::from(old)] = Old;
-        let three = MixedCluster::start(versions);
+        let cluster = MixedCluster::start(versions);
         for version in [Old, New] {
-            three.kv(version).run_all_commands(old + 1);
+            cluster.kv(version).run_all_commands(old + 1);
         }
     }
 }
@@ -228,18 +236,18 @@ fn cluster_with_one_released_server_can_be_created() {
 #[test]
 #[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
 fn released_servers_cannot_join_a_cluster_with_the_store() {
-    let mut three = MixedCluster::start([New; 3]);
-    let kv = three.kv(New);
+    let mut cluster = MixedCluster::start([New; 3]);
+    let kv = cluster.kv(New);
     kv.retry("status");
     kv.run_ok("put greeting hello");
-    three.servers.stop(3);
-    let refuses = three.run(3, Old).wait_for_exit();
-    assert!(!refuses.success(), "a released server started with the store's data");
+    cluster.servers.stop(3);
+    let old_server = cluster.run(3, Old).wait_for_exit();
+    assert!(!old_server.success(), "a released server started with the store's data");
 
-    three.run(4, Old).wait_for_line("but this cluster runs `store`");
+    cluster.run(4, Old).wait_for_line("but this cluster runs `store`");
     kv.run_ok("append greeting !");
     assert_eq!(kv.run_ok("get greeting"), "hello!");
-    three.run(3, New);
+    cluster.run(3, New);
     kv.retry("cluster may-stop s1");
     assert_eq!(kv.members(), 3);
 }

@@ -14,7 +14,8 @@ use std::rc::Rc;
 #[test]
 fn original_names_still_compile() {
     let card = Card { disk: 1, start: 1, drawn: 1, members: vec![Server(1)] };
-    let (from, to) = (Server(1).into(), Some(Server(2)));
+    let from = Server(1).into();
+    let to = Some(Server(2));
     let hello = Hello { cluster: None, from, to, purpose: Purpose::Kv, card: Some(card) };
     let _: Rc<dyn Gate> = Rc::new(Greeter::new(hello, None));
     let _: fn(_, kv_http::Node, _) -> _ = Doors::open;

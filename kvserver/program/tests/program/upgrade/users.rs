@@ -22,13 +22,14 @@ fn assert_permissions(kv: &Kv) {
 #[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
 fn users_roles_and_certificates_survive_an_upgrade() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let (tls, password) = (folder.path().join("certificates"), folder.path().join("password"));
+    let tls = folder.path().join("certificates");
+    let password = folder.path().join("password");
     for (command, names) in [("init", &["s1", "s2", "s3"][..]), ("client", &["root"]), ("client", &["bob"])] {
         let output = Command::new(Old.program("kv")).args(["tls", command]).arg(&tls).args(names).output();
         assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
     }
-    let mut three = MixedCluster::start_with_tls([Old; 3], Some(tls));
-    let old = three.kv(Old);
+    let mut cluster = MixedCluster::start_with_tls([Old; 3], Some(tls));
+    let old = cluster.kv(Old);
     old.retry("status");
     old.run_ok("user add root --role root --no-password");
     old.run_ok("role add web");
@@ -37,16 +38,16 @@ fn users_roles_and_certificates_survive_an_upgrade() {
     // Half of the users are in a snapshot, and the rest in the log.
     old.run_ok("snapshot");
     fs::write(&password, "ann-secret").expect("the directory is writable");
-    let added =
+    let output =
         old.command("user add ann --role web").stdin(File::open(password).expect("it exists")).output();
-    assert!(added.as_ref().is_ok_and(|output| output.status.success()), "{added:?}");
+    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
     old.run_ok("auth enable");
     for version in [New, Old] {
         for server in 1..=3 {
             old.retry(&format!("--user root cluster may-stop s{server} --wait"));
-            three.servers.stop(server);
-            three.run(server, version);
-            [Old, New].into_iter().for_each(|client| assert_permissions(&three.kv(client)));
+            cluster.servers.stop(server);
+            cluster.run(server, version);
+            [Old, New].into_iter().for_each(|client| assert_permissions(&cluster.kv(client)));
         }
     }
 }

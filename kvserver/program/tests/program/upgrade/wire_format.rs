@@ -3,7 +3,7 @@
 
 use kv_cluster::handshake::{Hello, Purpose, ServerIdentity, Welcome};
 use kv_cluster::protocol::{
-    Consistency, Disk, Lease, Member, NodeError, NodeRpcRequest, NodeRpcResponse, NodeStatus,
+    ClientIdLease, Consistency, Disk, Member, NodeError, NodeRpcRequest, NodeRpcResponse, NodeStatus,
     OperationResult, Page, ReadInfo, ReadValue,
 };
 use kvclient::protocol::{
@@ -65,7 +65,7 @@ fn outcomes() -> Vec<KvOutcome> {
 }
 
 /// The handshake, and the frame around each message.
-fn handshake(sent: &mut EncodedMessages) {
+fn handshake(encoded: &mut EncodedMessages) {
     let identity = || ServerIdentity { disk: 1, start: 2, drawn: 3, members: vec![Server(1), Server(2)] };
     let hello = |purpose| Hello {
         cluster: Some(text("kv")),
@@ -74,64 +74,69 @@ fn handshake(sent: &mut EncodedMessages) {
         purpose,
         card: Some(identity()),
     };
-    sent.add_all("hello", [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello));
+    encoded.add_all("hello", [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello));
     let welcome = Welcome { cluster: text("kv"), server: Server(2), card: identity() };
-    sent.add_all("welcome", [Ok(welcome), Err(text("why"))]);
+    encoded.add_all("welcome", [Ok(welcome), Err(text("why"))]);
     let stamp = Some(Stamp { node: Node::Client(1), inc: 2, seq: 3 });
-    sent.add_all(
+    encoded.add_all(
         "packet",
         [Node::Client(4), Server(5).into()].map(|from| Packet { from, stamp, body: 6_u8 }),
     );
 }
 
 /// Client requests, which servers can also forward.
-fn key_value(sent: &mut EncodedMessages) {
+fn key_value(encoded: &mut EncodedMessages) {
     let request = |call| Request { op: Op { client_id: 1, op_id: 2 }, call };
-    sent.add_all(
+    encoded.add_all(
         "kv.request",
         calls().into_iter().map(|call| KvRpcRequest::Request { request: request(call) }),
     );
     let forward = KvRpcRequest::Forward { request: request(calls().remove(0)) };
-    sent.add_all(
+    encoded.add_all(
         "kv.ask",
         [forward, KvRpcRequest::ServerJoin { server: Server(1) }, KvRpcRequest::Status {}],
     );
-    sent.add_all(
+    encoded.add_all(
         "kv.done",
         outcomes().into_iter().map(|outcome| KvRpcResponse::Request(Response::Done(outcome))),
     );
-    let refused = |why| KvRpcResponse::Forward(Response::Refused { why, taken: true });
-    sent.add_all("kv.refused", [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refused));
+    let refused = |reason| KvRpcResponse::Forward(Response::Refused { why: reason, taken: true });
+    encoded.add_all("kv.refused", [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refused));
     let status = KvRpcResponse::Status(Status { joined: true, coord_term: Some(7) });
-    sent.add_all("kv.answer", [KvRpcResponse::ServerJoin(()), status]);
+    encoded.add_all("kv.answer", [KvRpcResponse::ServerJoin(()), status]);
 }
 
 /// Requests from programs to a server.
-fn node(sent: &mut EncodedMessages) {
-    use NodeRpcRequest as Ask;
-    use NodeRpcResponse as Answer;
-    let (s1, s2) = (Server(1), Server(2));
-    sent.add_all("node.operate", calls().into_iter().map(|call| Ask::Operate { call }));
+fn node(encoded: &mut EncodedMessages) {
+    use NodeRpcRequest as NodeRequest;
+    use NodeRpcResponse as NodeResponse;
+    let s1 = Server(1);
+    let s2 = Server(2);
+    encoded.add_all("node.operate", calls().into_iter().map(|call| NodeRequest::Operate { call }));
     let kinds = [Consistency::Strong, Consistency::Leader, Consistency::Stale];
-    sent.add_all("node.read", kinds.map(|consistency| Ask::Read { key: text("k"), consistency }));
-    let lease = || Lease { client_id: 1, last_op: 2 };
-    let list =
-        Ask::List { prefix: text("p"), after: Some(text("a")), most: 3, consistency: Consistency::Strong };
-    let join = Ask::Join { server: s1, address: Some(text("a")), instead_of: Some(s2) };
-    sent.add_all(
+    encoded.add_all("node.read", kinds.map(|consistency| NodeRequest::Read { key: text("k"), consistency }));
+    let lease = || ClientIdLease { client_id: 1, last_op: 2 };
+    let list = NodeRequest::List {
+        prefix: text("p"),
+        after: Some(text("a")),
+        most: 3,
+        consistency: Consistency::Strong,
+    };
+    let join = NodeRequest::Join { server: s1, address: Some(text("a")), instead_of: Some(s2) };
+    encoded.add_all(
         "node.ask",
         [
             list,
-            Ask::Status {},
-            Ask::Lease {},
-            Ask::Snapshot {},
-            Ask::GiveBack { lease: lease() },
-            Ask::Transfer { to: Some(s1) },
+            NodeRequest::Status {},
+            NodeRequest::Lease {},
+            NodeRequest::Snapshot {},
+            NodeRequest::GiveBack { lease: lease() },
+            NodeRequest::Transfer { to: Some(s1) },
             join,
-            Ask::Leave { server: s1 },
+            NodeRequest::Leave { server: s1 },
         ],
     );
-    sent.add_all(
+    encoded.add_all(
         "node.refused",
         [
             NodeError::NoLeader,
@@ -144,26 +149,26 @@ fn node(sent: &mut EncodedMessages) {
             NodeError::Removed,
             NodeError::Stopping,
         ]
-        .map(|why| Answer::Leave(Err(why))),
+        .map(|error| NodeResponse::Leave(Err(error))),
     );
-    let how = ReadInfo { consistency: Consistency::Leader, index: 1, age_ms: Some(2) };
+    let read_info = ReadInfo { consistency: Consistency::Leader, index: 1, age_ms: Some(2) };
     let keys = BTreeMap::from([(text("k"), text("v"))]);
-    sent.add_all(
+    encoded.add_all(
         "node.answer",
         [
-            Answer::Operate(Ok(OperationResult { outcome: KvOutcome::Done {}, index: 1 })),
-            Answer::Read(Ok(ReadValue { value: text("v"), how })),
-            Answer::List(Ok(Page { keys, more: true, how })),
-            Answer::Status(status(Role::Leader, [true, false, false])),
-            Answer::Status(status(Role::Follower, [false, true, false])),
-            Answer::Status(status(Role::Candidate, [false, false, true])),
-            Answer::Status(status(Role::PreCandidate, [false, false, false])),
-            Answer::Lease(lease()),
-            Answer::Snapshot(Ok(1)),
-            Answer::GiveBack(()),
-            Answer::Transfer(Ok(s1)),
-            Answer::Join(Ok(())),
-            Answer::Leave(Ok(())),
+            NodeResponse::Operate(Ok(OperationResult { outcome: KvOutcome::Done {}, index: 1 })),
+            NodeResponse::Read(Ok(ReadValue { value: text("v"), how: read_info })),
+            NodeResponse::List(Ok(Page { keys, more: true, how: read_info })),
+            NodeResponse::Status(status(Role::Leader, [true, false, false])),
+            NodeResponse::Status(status(Role::Follower, [false, true, false])),
+            NodeResponse::Status(status(Role::Candidate, [false, false, true])),
+            NodeResponse::Status(status(Role::PreCandidate, [false, false, false])),
+            NodeResponse::Lease(lease()),
+            NodeResponse::Snapshot(Ok(1)),
+            NodeResponse::GiveBack(()),
+            NodeResponse::Transfer(Ok(s1)),
+            NodeResponse::Join(Ok(())),
+            NodeResponse::Leave(Ok(())),
         ],
     );
 }
@@ -204,65 +209,65 @@ fn status(role: Role, [ready, changing, removed]: [bool; 3]) -> NodeStatus {
 }
 
 /// Messages between Raft servers.
-fn raft(sent: &mut EncodedMessages) {
-    use RaftRpcRequest as Ask;
-    use RaftRpcResponse as Answer;
+fn raft(encoded: &mut EncodedMessages) {
+    use RaftRpcRequest as RaftRequest;
+    use RaftRpcResponse as RaftResponse;
     let vote = VoteArgs { term: 1, candidate: Server(2), last_index: 3, last_term: 4 };
     let entries = vec![Entry { term: 5, command: Some(vec![6]) }, Entry { term: 7, command: None }];
     let leader = Server(2);
     let append = AppendArgs { term: 1, leader, prev_index: 3, prev_term: 4, entries, commit: 8, round: 9 };
     let data = vec![6, 7];
     let install = InstallArgs { term: 1, leader, last_index: 3, last_term: 4, offset: 5, data, done: true };
-    sent.add_all(
+    encoded.add_all(
         "raft.ask",
         [
-            Ask::PreVote { args: vote },
-            Ask::RequestVote { args: vote },
-            Ask::AppendEntries { args: append },
-            Ask::InstallSnapshot { args: install },
-            Ask::TimeoutNow { args: TimeoutArgs { term: 1, leader } },
-            Ask::RequestVoteNow { args: vote },
+            RaftRequest::PreVote { args: vote },
+            RaftRequest::RequestVote { args: vote },
+            RaftRequest::AppendEntries { args: append },
+            RaftRequest::InstallSnapshot { args: install },
+            RaftRequest::TimeoutNow { args: TimeoutArgs { term: 1, leader } },
+            RaftRequest::RequestVoteNow { args: vote },
         ],
     );
     let granted = VoteReply { term: 1, granted: true };
     let conflict = Some(Conflict { term: Some(2), index: 3 });
-    sent.add_all(
+    encoded.add_all(
         "raft.answer",
         [
-            Answer::PreVote(granted),
-            Answer::RequestVote(granted),
-            Answer::AppendEntries(AppendReply { term: 1, success: true, conflict }),
-            Answer::InstallSnapshot(InstallReply { term: 1, received: 2, installed: true }),
-            Answer::TimeoutNow(TimeoutReply { term: 1 }),
-            Answer::RequestVoteNow(granted),
+            RaftResponse::PreVote(granted),
+            RaftResponse::RequestVote(granted),
+            RaftResponse::AppendEntries(AppendReply { term: 1, success: true, conflict }),
+            RaftResponse::InstallSnapshot(InstallReply { term: 1, received: 2, installed: true }),
+            RaftResponse::TimeoutNow(TimeoutReply { term: 1 }),
+            RaftResponse::RequestVoteNow(granted),
         ],
     );
     // Snapshots and the log contain the membership.
     let members = Membership::of([Server(1)]).joint([Server(2), Server(3)]).with_learners([Server(4)]);
-    sent.add_all("raft.members", [with_members(Some(&members), vec![5])]);
+    encoded.add_all("raft.members", [with_members(Some(&members), vec![5])]);
 }
 
 #[test]
 fn message_encoding_matches_the_released_version() {
-    let mut sent = EncodedMessages::default();
-    handshake(&mut sent);
-    key_value(&mut sent);
-    node(&mut sent);
-    raft(&mut sent);
+    let mut encoded = EncodedMessages::default();
+    handshake(&mut encoded);
+    key_value(&mut encoded);
+    node(&mut encoded);
+    raft(&mut encoded);
     let released: BTreeMap<&str, &str> = RELEASED.lines().filter_map(|line| line.split_once(' ')).collect();
-    let mut complaints = Vec::new();
-    for (name, now, message) in &sent.0 {
+    let mut problems = Vec::new();
+    for (name, current, message) in &encoded.0 {
         match released.get(name.as_str()) {
-            Some(then) if then == now => {}
-            Some(then) => complaints.push(format!(
+            Some(expected) if expected == current => {}
+            Some(expected) => problems.push(format!(
                 "{name} is encoded differently than in released programs, so servers of both versions could \
                  not communicate during an upgrade. Restore the order and types of existing fields and \
                  variants, and add new ones at the end, in a new type or in a new call.\n  {message}\n  \
-                 then {then}\n  now  {now}"
+                 then {expected}\n  now  {current}"
             )),
-            None => complaints.push(format!("missing line in released.txt:\n{name} {now}")),
+            None => problems.push(format!("missing line in released.txt:\n{name} {current}")),
         }
     }
-    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
-    assert_eq!(sent.0.len(), released.len(), "some released messages are no longer tested");
+    assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
+    assert_eq!(encoded.0.len(), released.len(), "some released messages are no longer tested");
 }
