@@ -14,59 +14,59 @@ use raftlab_types::Server;
 pub(crate) async fn execute_step(
     api: &Api,
     objects: &Objects<'_>,
-    look: &Observation,
+    observation: &Observation,
     step: &Step,
 ) -> Result<(), StepError> {
-    let voters = look.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
+    let voters = observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
     let voters: Vec<Server> = voters.collect();
     let template = |server: &Server| {
-        let recorded = look.observed.record.as_ref().and_then(|record| record.templates.get(server));
+        let recorded = observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
         recorded.cloned().unwrap_or_else(|| objects.template())
     };
-    keep_recorded_volumes(api, look).await?;
+    keep_recorded_volumes(api, observation).await?;
     if let Step::CreatePod(server, _)
     | Step::Wait(WaitReason::Starting(server) | WaitReason::CatchingUp(server))
     | Step::Join(server, _) = step
     {
-        provide_token_if_new(api, objects, look, *server).await?;
+        provide_token_if_new(api, objects, observation, *server).await?;
     }
     match step {
         Step::Write(record) => {
-            check_new_templates(api, objects, look, record).await?;
-            write_record(api, objects, look, record).await
+            check_new_templates(api, objects, observation, record).await?;
+            write_record(api, objects, observation, record).await
         }
-        Step::CreateVolume(server) if is_record_unchanged(api, objects, look).await? => {
+        Step::CreateVolume(server) if is_record_unchanged(api, objects, observation).await? => {
             api.create(&objects.volume(*server)).await
         }
-        Step::CreatePod(server, start) if is_record_unchanged(api, objects, look).await? => {
+        Step::CreatePod(server, start) if is_record_unchanged(api, objects, observation).await? => {
             api.create(&objects.server_pod(*server, *start, &voters, &template(server))).await
         }
         Step::DeletePod(server) => {
-            look.servers.request_stop_permit(*server).await?;
-            delete_pod(api, look, *server).await
+            observation.servers.request_stop_permit(*server).await?;
+            delete_pod(api, observation, *server).await
         }
-        Step::Interrupt(server) => delete_pod(api, look, *server).await,
-        Step::DeleteVolume(server) if is_record_unchanged(api, objects, look).await? => {
-            match look.volumes.get(server) {
+        Step::Interrupt(server) => delete_pod(api, observation, *server).await,
+        Step::DeleteVolume(server) if is_record_unchanged(api, objects, observation).await? => {
+            match observation.volumes.get(server) {
                 Some(volume) => api.delete(volume, true).await,
                 None => Ok(()),
             }
         }
-        Step::Transfer { to, .. } => Ok(look.servers.transfer(*to).await?),
-        Step::Join(server, replaces) if is_record_unchanged(api, objects, look).await? => {
-            Ok(look.servers.join(*server, objects.address(*server), *replaces).await?)
+        Step::Transfer { to, .. } => Ok(observation.servers.transfer(*to).await?),
+        Step::Join(server, replaces) if is_record_unchanged(api, objects, observation).await? => {
+            Ok(observation.servers.join(*server, objects.address(*server), *replaces).await?)
         }
-        Step::Remove(server) => Ok(look.servers.leave(*server).await?),
-        Step::Bootstrap(without) => Ok(look.servers.bootstrap(without).await?),
+        Step::Remove(server) => Ok(observation.servers.leave(*server).await?),
+        Step::Bootstrap(excluded) => Ok(observation.servers.bootstrap(excluded).await?),
         Step::CheckImage => api.create(&objects.image_check_pod()).await,
         Step::Backup => {
             api.create(&objects.backup_volume()).await?;
-            let next = look.backups.iter().position(Option::is_none).unwrap_or_default();
-            api.create(&objects.backup_pod(BACKUP_COMMANDS[next], &voters)).await
+            let attempt = observation.backups.iter().position(Option::is_none).unwrap_or_default();
+            api.create(&objects.backup_pod(BACKUP_COMMANDS[attempt], &voters)).await
         }
         Step::Recover(server) => {
-            let given = look.observed.record.as_ref().map_or(*server, |record| record.given);
-            api.create(&objects.recovery_pod(*server, given, &template(server))).await
+            let last_id = observation.observed.record.as_ref().map_or(*server, |record| record.last_id);
+            api.create(&objects.recovery_pod(*server, last_id, &template(server))).await
         }
         Step::CreateVolume(_)
         | Step::DeleteVolume(_)
@@ -82,25 +82,27 @@ pub(crate) async fn execute_step(
 async fn provide_token_if_new(
     api: &Api,
     objects: &Objects<'_>,
-    look: &Observation,
+    observation: &Observation,
     server: Server,
 ) -> Result<(), StepError> {
-    let newcomer = look.observed.record.as_ref().and_then(|record| record.newcomer);
-    let is_new =
-        newcomer.is_some_and(|new| new.server == server) && !look.servers.statuses.contains_key(&server);
+    let newcomer = observation.observed.record.as_ref().and_then(|record| record.newcomer);
+    let is_new = newcomer.is_some_and(|newcomer| newcomer.server == server)
+        && !observation.servers.statuses.contains_key(&server);
     // Only a cluster with a leader can create a token, and it may need this server to elect one.
-    let has_leader = look.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
+    let has_leader = observation.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
     if is_new && has_leader && objects.enrolled.contains(&server) {
-        provide_token(api, objects, &look.servers, server).await?;
+        provide_token(api, objects, &observation.servers, server).await?;
     }
     Ok(())
 }
 
 /// Makes recorded volumes outlive the resource. This precedes every step, so it happens before a pod uses them.
-async fn keep_recorded_volumes(api: &Api, look: &Observation) -> Result<(), StepError> {
-    for (server, uid) in look.observed.record.iter().flat_map(|record| &record.volumes) {
-        if let Some(claim) =
-            look.volumes.get(server).filter(|claim| is_unused(claim) && claim.uid().as_ref() == Some(uid))
+async fn keep_recorded_volumes(api: &Api, observation: &Observation) -> Result<(), StepError> {
+    for (server, uid) in observation.observed.record.iter().flat_map(|record| &record.volumes) {
+        if let Some(claim) = observation
+            .volumes
+            .get(server)
+            .filter(|claim| is_unused(claim) && claim.uid().as_ref() == Some(uid))
         {
             api.remove_owners(claim).await?;
         }
@@ -112,33 +114,33 @@ async fn keep_recorded_volumes(api: &Api, look: &Observation) -> Result<(), Step
 async fn is_record_unchanged(
     api: &Api,
     objects: &Objects<'_>,
-    look: &Observation,
+    observation: &Observation,
 ) -> Result<bool, StepError> {
-    Ok(api.get::<ConfigMap>(&objects.record_name()).await? == look.record)
+    Ok(api.get::<ConfigMap>(&objects.record_name()).await? == observation.record)
 }
 
 /// Checks that Kubernetes would accept the new pod of a server before that server is stopped.
 async fn check_new_templates(
     api: &Api,
     objects: &Objects<'_>,
-    look: &Observation,
-    next: &Record,
+    observation: &Observation,
+    new_record: &Record,
 ) -> Result<(), StepError> {
-    for (server, template) in &next.templates {
-        let recorded = look.observed.record.as_ref().and_then(|record| record.templates.get(server));
+    for (server, template) in &new_record.templates {
+        let recorded = observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
         if recorded.is_some_and(|recorded| recorded != template) {
             match api.dry_run(&objects.server_pod(*server, StartMode::Join(None), &[], template)).await {
                 // The quota still counts the pod that the new one will replace.
                 Err(StepError::Refused(refusal)) if refusal.reason == QUOTA_EXCEEDED => {}
-                checked => checked?,
+                result => result?,
             }
         }
     }
     Ok(())
 }
 
-async fn delete_pod(api: &Api, look: &Observation, server: Server) -> Result<(), StepError> {
-    match look.pods.get(&server) {
+async fn delete_pod(api: &Api, observation: &Observation, server: Server) -> Result<(), StepError> {
+    match observation.pods.get(&server) {
         Some(pod) => api.delete(pod, true).await,
         None => Ok(()),
     }
@@ -147,16 +149,16 @@ async fn delete_pod(api: &Api, look: &Observation, server: Server) -> Result<(),
 async fn write_record(
     api: &Api,
     objects: &Objects<'_>,
-    look: &Observation,
+    observation: &Observation,
     record: &Record,
 ) -> Result<(), StepError> {
-    let text = serde_json::to_string(record).map_err(|why| StepError::Transient(why.to_string()))?;
-    let new =
+    let text = serde_json::to_string(record).map_err(|error| StepError::Transient(error.to_string()))?;
+    let empty_map =
         || ConfigMap { metadata: objects.kept_metadata(&objects.record_name()), ..ConfigMap::default() };
-    let mut map = look.record.clone().unwrap_or_else(new);
+    let mut map = observation.record.clone().unwrap_or_else(empty_map);
     map.labels_mut().insert(cluster_key(), objects.name());
     let entries = [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];
     map.data.get_or_insert_default().extend(entries);
     // If another operator creates the record first, that record is kept and is read in the next round.
-    if look.record.is_some() { api.replace(&map).await.map(drop) } else { api.create(&map).await }
+    if observation.record.is_some() { api.replace(&map).await.map(drop) } else { api.create(&map).await }
 }

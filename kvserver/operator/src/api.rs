@@ -1,8 +1,7 @@
 //! Access to the Kubernetes API, limited to the operator's namespace.
 
-use crate::refusal::Refusal;
+use crate::refusal::StepRefusal;
 use crate::resource::GROUP;
-use crate::servers::ServerRequestError;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
@@ -20,24 +19,15 @@ pub enum StepError {
     Transient(String),
     /// The step cannot run right now. It is retried, and the reason is reported.
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(StepRefusal),
     /// Kubernetes failed or did not respond.
     #[error("Kubernetes: {0}")]
     Kubernetes(#[from] kube::Error),
 }
 
 impl StepError {
-    pub(crate) fn from_certificate_io(why: io::Error) -> StepError {
-        StepError::Transient(format!("cannot read or write certificates: {why}"))
-    }
-}
-
-impl From<ServerRequestError> for StepError {
-    fn from(why: ServerRequestError) -> StepError {
-        match why {
-            ServerRequestError::Transient(why) => StepError::Transient(why),
-            ServerRequestError::Rejected(why) => StepError::Refused(Refusal::general(why)),
-        }
+    pub(crate) fn from_certificate_io(error: io::Error) -> StepError {
+        StepError::Transient(format!("cannot read or write certificates: {error}"))
     }
 }
 
@@ -50,23 +40,17 @@ pub struct Api {
 }
 
 /// An object that the operator reads or writes.
-pub(crate) trait Object:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
-{
-}
+pub(crate) trait Object: Namespaced + Clone + Debug + Serialize + DeserializeOwned {}
 
-impl<K> Object for K where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + Debug
-        + Serialize
-        + DeserializeOwned
-{
-}
+impl<K: Namespaced + Clone + Debug + Serialize + DeserializeOwned> Object for K {}
+
+pub(crate) trait Namespaced: Resource<DynamicType = (), Scope = NamespaceResourceScope> {}
+
+impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>> Namespaced for K {}
 
 /// Returns whether Kubernetes responded with this status code.
-pub(crate) fn has_status(why: &kube::Error, code: u16) -> bool {
-    matches!(why, kube::Error::Api(status) if status.code == code)
+pub(crate) fn has_status(error: &kube::Error, code: u16) -> bool {
+    matches!(error, kube::Error::Api(status) if status.code == code)
 }
 
 /// Returns the key of the label that says which cluster an object belongs to.
@@ -81,17 +65,17 @@ pub(crate) fn check_owner<K: Object>(object: &K, cluster: &str, is_legacy: bool)
     if owner.map_or(is_legacy, |owner| owner == cluster) {
         return Ok(());
     }
-    Err(StepError::Refused(Refusal::name_taken(&K::kind(&()), &object.name_any(), owner)))
+    Err(StepError::Refused(StepRefusal::name_taken(&K::kind(&()), &object.name_any(), owner)))
 }
 
 /// Converts an error, and adds the remedy if retrying will not help.
-fn explain<K: Object>(verb: &str, name: &str, why: kube::Error) -> StepError {
+fn explain<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepError {
     let action = format!("{verb} {} {name}", K::kind(&()));
-    match &why {
-        kube::Error::Api(status) => Refusal::from_api(action.trim_end(), status.code, &status.message),
+    match &error {
+        kube::Error::Api(status) => StepRefusal::from_api(action.trim_end(), status.code, &status.message),
         _ => None,
     }
-    .map_or(why.into(), StepError::Refused)
+    .map_or(error.into(), StepError::Refused)
 }
 
 impl Api {
@@ -105,7 +89,7 @@ impl Api {
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {
-        self.typed_api().get_opt(name).await.map_err(|why| explain::<K>("read", name, why))
+        self.typed_api().get_opt(name).await.map_err(|error| explain::<K>("read", name, error))
     }
 
     pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, StepError> {
@@ -118,26 +102,28 @@ impl Api {
     }
 
     async fn list_with<K: Object>(&self, params: &ListParams) -> Result<Vec<K>, StepError> {
-        Ok(self.typed_api().list(params).await.map_err(|why| explain::<K>("list", "objects", why))?.items)
+        Ok(self.typed_api().list(params).await.map_err(|error| explain::<K>("list", "objects", error))?.items)
     }
 
     /// Creates an object, unless its cluster already has one with that name.
     pub(crate) async fn create<K: Object>(&self, object: &K) -> Result<(), StepError> {
         let name = object.name_any();
-        let Err(why) = self.typed_api().create(&PostParams::default(), object).await else { return Ok(()) };
+        let Err(error) = self.typed_api().create(&PostParams::default(), object).await else { return Ok(()) };
         // Quotas are checked before names, so any refusal may concern an object that exists.
         match (self.get::<K>(&name).await, object.labels().get(&cluster_key())) {
             (Ok(Some(existing)), Some(cluster)) => check_owner(&existing, cluster, false),
-            (Ok(_), _) if has_status(&why, 409) => Ok(()),
-            (Err(unreadable), _) if has_status(&why, 409) => Err(unreadable),
-            _ => Err(explain::<K>("create", &name, why)),
+            (Ok(_), _) if has_status(&error, 409) => Ok(()),
+            (Err(read_error), _) if has_status(&error, 409) => Err(read_error),
+            _ => Err(explain::<K>("create", &name, error)),
         }
     }
 
     /// Asks Kubernetes whether it would accept an object, apart from its name.
     pub(crate) async fn dry_run<K: Object>(&self, object: &K) -> Result<(), StepError> {
         match self.typed_api().create(&PostParams { dry_run: true, ..PostParams::default() }, object).await {
-            Err(why) if !has_status(&why, 409) => Err(explain::<K>("recreate", &object.name_any(), why)),
+            Err(error) if !has_status(&error, 409) => {
+                Err(explain::<K>("recreate", &object.name_any(), error))
+            }
             _ => Ok(()),
         }
     }
@@ -145,10 +131,10 @@ impl Api {
     /// Replaces an object, unless it has been changed since it was read.
     pub(crate) async fn replace<K: Object>(&self, object: &K) -> Result<K, StepError> {
         match self.typed_api().replace(&object.name_any(), &PostParams::default(), object).await {
-            Err(why) if has_status(&why, 409) => {
+            Err(error) if has_status(&error, 409) => {
                 Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
-            written => written.map_err(|why| explain::<K>("update", &object.name_any(), why)),
+            result => result.map_err(|error| explain::<K>("update", &object.name_any(), error)),
         }
     }
 
@@ -156,21 +142,25 @@ impl Api {
     pub(crate) async fn remove_owners<K: Object>(&self, object: &K) -> Result<(), StepError> {
         let patch =
             Patch::Merge(serde_json::json!({ "metadata": { "uid": object.uid(), "ownerReferences": null } }));
-        let patched = self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(|why| explain::<K>("update", &object.name_any(), why))
+        let result = self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
+        result.map(drop).map_err(|error| explain::<K>("update", &object.name_any(), error))
     }
 
-    /// Deletes exactly this object. If `as_seen` is set, the object is deleted only if it is unchanged.
-    pub(crate) async fn delete<K: Object>(&self, object: &K, as_seen: bool) -> Result<(), StepError> {
+    /// Deletes exactly this object. If `only_if_unchanged` is set, the object is deleted only if it is unchanged.
+    pub(crate) async fn delete<K: Object>(
+        &self,
+        object: &K,
+        only_if_unchanged: bool,
+    ) -> Result<(), StepError> {
         let preconditions = Preconditions {
             uid: object.uid(),
-            resource_version: object.resource_version().filter(|_| as_seen),
+            resource_version: object.resource_version().filter(|_| only_if_unchanged),
         };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
         match self.typed_api::<K>().delete(&object.name_any(), &params).await {
             // The object is gone or has changed, which the next round will detect.
-            Err(why) if !has_status(&why, 404) && !has_status(&why, 409) => {
-                Err(explain::<K>("delete", &object.name_any(), why))
+            Err(error) if !has_status(&error, 404) && !has_status(&error, 409) => {
+                Err(explain::<K>("delete", &object.name_any(), error))
             }
             _ => Ok(()),
         }

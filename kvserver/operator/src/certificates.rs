@@ -43,16 +43,16 @@ pub(crate) struct Certificates {
 }
 
 /// Ensures that each server has a certificate issued this year, or is noted in `objects` as one that uses a token.
-/// `known` is the previous result.
+/// `cached` is the previous result.
 pub(crate) async fn prepare(
     api: &Api,
     objects: &mut Objects<'_>,
     record: Option<&Record>,
-    known: Option<Certificates>,
+    cached: Option<Certificates>,
 ) -> Result<Certificates, StepError> {
     let year = current_year();
-    let mut issued = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
-    let contents = issued.data.get_or_insert_default();
+    let mut secret = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
+    let contents = secret.data.get_or_insert_default();
     // The initial members have no cluster to ask, and only servers that hold the authority's key can create tokens.
     let can_enroll = |server: &Server| {
         record.is_some_and(|record| *server > record.founders && record.templates.values().all(uses_tokens))
@@ -68,14 +68,15 @@ pub(crate) async fn prepare(
     let clients =
         ["kv", "root"].map(|name| Holder { name: name.to_owned(), server: false, hosts: Vec::new() });
     let holders: Vec<_> = clients.into_iter().chain(servers.into_iter().map(holder)).collect();
-    let has = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
-    let (old, new): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has(holder));
+    let has_certificate = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
+    let (existing, missing): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has_certificate(holder));
     let current =
         [(format!("{GROUP}/year"), year.to_string()), (format!("{GROUP}/names"), NAMES_VERSION.to_owned())];
-    let annotations = issued.metadata.annotations.get_or_insert_default();
-    let is_old = !old.is_empty() && current.iter().any(|(key, value)| annotations.get(key) != Some(value));
-    if new.is_empty() && !is_old {
-        return open(known, &issued);
+    let annotations = secret.metadata.annotations.get_or_insert_default();
+    let needs_renewal =
+        !existing.is_empty() && current.iter().any(|(key, value)| annotations.get(key) != Some(value));
+    if missing.is_empty() && !needs_renewal {
+        return open(cached, &secret);
     }
 
     let folder = temp_dir()?;
@@ -85,17 +86,17 @@ pub(crate) async fn prepare(
     let authority = authority.data.unwrap_or_default();
     write(path, &authority)?;
     write(path, contents)?;
-    let owned = |holders: Vec<&Holder>| holders.into_iter().cloned().collect::<Vec<_>>();
-    if is_old {
-        renew(path, &owned(old), year).map_err(StepError::from_certificate_io)?;
+    let cloned = |holders: Vec<&Holder>| holders.into_iter().cloned().collect::<Vec<_>>();
+    if needs_renewal {
+        renew(path, &cloned(existing), year).map_err(StepError::from_certificate_io)?;
     }
-    make(path, &owned(new), year).map_err(StepError::from_certificate_io)?;
+    make(path, &cloned(missing), year).map_err(StepError::from_certificate_io)?;
     *contents = read(path).map_err(StepError::from_certificate_io)?;
     contents.remove("ca-key.pem");
     annotations.extend(current);
     // If another operator has changed the secret, this fails and is retried.
-    let issued = api.replace(&issued).await?;
-    open(None, &issued)
+    let secret = api.replace(&secret).await?;
+    open(None, &secret)
 }
 
 /// Ensures that the secret holds a recent join token for this server.
@@ -106,8 +107,8 @@ pub(crate) async fn provide_token(
     server: Server,
 ) -> Result<(), StepError> {
     let mut secret = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
-    let (key, now) =
-        (format!("{GROUP}/token-created"), SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+    let key = format!("{GROUP}/token-created");
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let created = secret.annotations().get(&key).and_then(|text| text.parse().ok()).map(Duration::from_secs);
     let contents = secret.data.get_or_insert_default();
     if contents.contains_key(&token_key(server))
@@ -153,18 +154,18 @@ async fn get_or_create(
     })
 }
 
-fn open(known: Option<Certificates>, issued: &Secret) -> Result<Certificates, StepError> {
-    let version = issued.metadata.resource_version.clone();
-    if let Some(known) = known.filter(|known| known.version == version) {
-        return Ok(known);
+fn open(cached: Option<Certificates>, secret: &Secret) -> Result<Certificates, StepError> {
+    let version = secret.metadata.resource_version.clone();
+    if let Some(cached) = cached.filter(|cached| cached.version == version) {
+        return Ok(cached);
     }
     let folder = temp_dir()?;
-    let mut own = issued.data.clone().unwrap_or_default();
-    own.retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
-    write(folder.path(), &own)?;
+    let mut own_files = secret.data.clone().unwrap_or_default();
+    own_files.retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
+    write(folder.path(), &own_files)?;
     let file = |name: &str| folder.path().join(name);
     let files = Files { authority: file("ca.pem"), certificate: file("root.pem"), key: file("root-key.pem") };
-    let tls = Tls::open(files).map_err(|why| StepError::Transient(why.to_string()))?;
+    let tls = Tls::open(files).map_err(|error| StepError::Transient(error.to_string()))?;
     Ok(Certificates { _folder: folder, version, tls })
 }
 

@@ -20,5 +20,5 @@ mod servers;
 mod status;
 
 pub use api::{Api, StepError};
-pub use refusal::Refusal;
+pub use refusal::StepRefusal;
 pub use run::run;

@@ -10,30 +10,31 @@ fn main() -> ExitCode {
     tracing_subscriber::fmt().with_target(false).with_ansi(false).init();
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => {}
-        [lessons] if lessons == "--lessons" => operator::resource::enable_lesson_mode(),
-        other => {
-            tracing::error!("unknown argument {}; the only option is --lessons", other.join(" "));
+        [option] if option == "--lessons" => operator::resource::enable_lesson_mode(),
+        arguments => {
+            tracing::error!("unknown argument {}; the only option is --lessons", arguments.join(" "));
             return ExitCode::from(2);
         }
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(why) => {
-            tracing::error!("cannot start the runtime: {why}");
+        Err(error) => {
+            tracing::error!("cannot start the runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
-    let served = LocalSet::new().block_on(&runtime, async {
-        let config = Config::infer().await.map_err(|why| why.to_string())?;
+    let result = LocalSet::new().block_on(&runtime, async {
+        let config = Config::infer().await?;
         let namespace = config.default_namespace.clone();
-        let client = Client::try_from(config).map_err(|why| why.to_string())?;
+        let client = Client::try_from(config)?;
         tracing::info!("managing the clusters in namespace {namespace}");
-        run(Api::new(client, namespace)).await.map_err(|why| why.to_string())
+        anyhow::Ok(run(Api::new(client, namespace)).await?)
     });
-    match served {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            tracing::error!("{why}");
+        Err(error) => {
+            // These messages already include their causes.
+            tracing::error!("{error}");
             ExitCode::FAILURE
         }
     }

@@ -66,16 +66,16 @@ pub(crate) fn template_of(pod: &Pod) -> Template {
     split_template(text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
 }
 
-fn split_template(mut all: BTreeMap<String, Value>) -> Template {
-    let image = all.remove("image").as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
-    Template { image, settings: json!(all).to_string() }
+fn split_template(mut fields: BTreeMap<String, Value>) -> Template {
+    let image = fields.remove("image").as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
+    Template { image, settings: json!(fields).to_string() }
 }
 
 /// Returns a template as one JSON object, the form in which pods store it.
 fn join_template(template: &Template) -> Value {
-    let mut all: BTreeMap<String, Value> = serde_json::from_str(&template.settings).unwrap_or_default();
-    all.insert("image".to_owned(), template.image.clone().into());
-    json!(all)
+    let mut fields: BTreeMap<String, Value> = serde_json::from_str(&template.settings).unwrap_or_default();
+    fields.insert("image".to_owned(), template.image.clone().into());
+    json!(fields)
 }
 
 /// Returns whether servers with this template create and redeem join tokens.
@@ -156,9 +156,9 @@ impl<'a> Objects<'a> {
     }
 
     /// Returns the name of the pod for a task that runs before an image change.
-    pub(crate) fn task_name(&self, what: &str) -> String {
+    pub(crate) fn task_name(&self, task: &str) -> String {
         format!(
-            "{}-{what}-{:08x}",
+            "{}-{task}-{:08x}",
             self.name(),
             crc32fast::hash(join_template(&self.template()).to_string().as_bytes())
         )
@@ -200,14 +200,14 @@ impl<'a> Objects<'a> {
     pub(crate) fn is_outdated(&self, claim: &PersistentVolumeClaim) -> bool {
         let storage = &self.resource.spec.storage;
         // The claim's own fields do not show this, because Kubernetes fills in the default class.
-        let differs = match claim.annotations().get(&storage_key()) {
+        let storage_changed = match claim.annotations().get(&storage_key()) {
             Some(requested) => serde_json::from_str(requested).ok().as_ref() != Some(storage),
             None => {
                 storage.class.is_some()
                     && claim.spec.as_ref().is_some_and(|spec| spec.storage_class_name != storage.class)
             }
         };
-        differs && claim_phase(claim) == Some("Pending")
+        storage_changed && claim_phase(claim) == Some("Pending")
     }
 
     fn claim(&self, name: String, server: Option<Server>) -> PersistentVolumeClaim {
@@ -229,7 +229,7 @@ impl<'a> Objects<'a> {
     /// Returns the services: one that gives each server a host name, one that routes HTTP requests to the servers that
     /// are ready, and one for etcd clients if enabled.
     pub(crate) fn services(&self) -> Vec<Service> {
-        let service = |name: String, more: Value| {
+        let service = |name: String, extra_spec: Value| {
             let mut service = json!({
                 "metadata": { "name": name, "labels": self.labels(None), "ownerReferences": self.owner() },
                 "spec": {
@@ -237,8 +237,8 @@ impl<'a> Objects<'a> {
                     "ports": [{ "name": "cluster", "port": PORT }, { "name": "http", "port": 8080 }],
                 },
             });
-            let Value::Object(more) = more else { return from_json(service) };
-            more.into_iter().for_each(|(key, value)| service["spec"][key] = value);
+            let Value::Object(extra_spec) = extra_spec else { return from_json(service) };
+            extra_spec.into_iter().for_each(|(key, value)| service["spec"][key] = value);
             from_json(service)
         };
         let mut services = vec![
@@ -266,8 +266,9 @@ impl<'a> Objects<'a> {
 
     /// Returns the names by which clients reach a server, for its certificate.
     pub(crate) fn hosts(&self, server: Server) -> Vec<String> {
-        let (name, namespace) = (self.name(), self.resource.namespace().unwrap_or_default());
-        let spellings = |host: String| {
+        let name = self.name();
+        let namespace = self.resource.namespace().unwrap_or_default();
+        let qualified_names = |host: String| {
             let in_namespace = format!("{host}.{namespace}");
             [format!("{in_namespace}.svc.cluster.local"), format!("{in_namespace}.svc"), in_namespace, host]
         };
@@ -275,7 +276,7 @@ impl<'a> Objects<'a> {
         ["localhost", "127.0.0.1"]
             .map(str::to_owned)
             .into_iter()
-            .chain(hosts.into_iter().flat_map(spellings))
+            .chain(hosts.into_iter().flat_map(qualified_names))
             .collect()
     }
 

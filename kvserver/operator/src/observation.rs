@@ -4,7 +4,7 @@ use crate::api::{Api, StepError, check_owner};
 use crate::certificates::{self, Certificates};
 use crate::objects::{Objects, PORT, claim_phase, is_unused, role_key, server_key, template_of};
 use crate::plan::{Failure, Observed, Record, Task, Volume};
-use crate::refusal::{Refusal, failure};
+use crate::refusal::{StepRefusal, failure};
 use crate::servers::Servers;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{Resource, ResourceExt};
@@ -52,83 +52,64 @@ pub(crate) async fn read_record(
     Ok(Some(map))
 }
 
+/// Parses the record in a config map.
+fn parse_record(map: Option<&ConfigMap>, objects: &Objects<'_>) -> Result<Option<Record>, StepError> {
+    let Some(text) = map.and_then(|map| map.data.as_ref()?.get(RECORD_KEY)) else { return Ok(None) };
+    serde_json::from_str(text).map(Some).map_err(|error| {
+        let name = objects.record_name();
+        StepError::Refused(StepRefusal::general(format!(
+            "Cannot parse the config map {name}: {error}. Restore it"
+        )))
+    })
+}
+
 impl Observation {
     pub(crate) async fn collect(
         api: &Api,
         objects: &mut Objects<'_>,
         map: Option<ConfigMap>,
-        known: &mut Option<Certificates>,
+        cached_certificates: &mut Option<Certificates>,
     ) -> Result<Observation, StepError> {
-        let text = map.as_ref().and_then(|map| map.data.as_ref()?.get(RECORD_KEY));
-        let record: Option<Record> =
-            text.map(|text| serde_json::from_str(text)).transpose().map_err(|why| {
-                let name = objects.record_name();
-                StepError::Refused(Refusal::general(format!(
-                    "Cannot parse the config map {name}: {why}. Restore it"
-                )))
-            })?;
+        let record = parse_record(map.as_ref(), objects)?;
         let claims: Vec<PersistentVolumeClaim> = api.list(&objects.selector()).await?;
         let backup_volume =
             claims.iter().find(|claim| claim.name_any() == objects.backup_volume_name()).cloned();
         let volumes = by_server(claims);
-        let all: Vec<Pod> = api.list(&objects.selector()).await?;
-        let named = |name: &str| all.iter().find(|pod| pod.name_any() == name).cloned();
-        let backups = BACKUP_COMMANDS.map(|what| named(&objects.task_name(what)));
-        let image_check = named(&objects.image_check_name());
+        let all_pods: Vec<Pod> = api.list(&objects.selector()).await?;
+        let find_pod = |name: &str| all_pods.iter().find(|pod| pod.name_any() == name).cloned();
+        let backups = BACKUP_COMMANDS.map(|command| find_pod(&objects.task_name(command)));
+        let image_check = find_pod(&objects.image_check_name());
         let recovery = record.as_ref().and_then(|record| {
             let recovery = record.recovery.filter(|recovery| !recovery.done)?;
-            named(&objects.recovery_name(recovery.server, record.given))
+            find_pod(&objects.recovery_name(recovery.server, record.last_id))
         });
         let recovered = recovery.as_ref().is_some_and(|pod| phase(pod) == "Succeeded");
-        let serves = [&backups[0], &backups[1], &image_check, &recovery]
+        let needed_tasks = [&backups[0], &backups[1], &image_check, &recovery]
             .map(|pod| pod.as_ref().map(ResourceExt::name_any));
-        let is_over = |pod: &&Pod| {
+        let is_finished_task = |pod: &&Pod| {
             pod.labels().get(&role_key()).is_some_and(|role| role == "task")
-                && !serves.contains(&Some(pod.name_any()))
+                && !needed_tasks.contains(&Some(pod.name_any()))
         };
-        let over = all.iter().filter(is_over).cloned().collect();
-        let pods = by_server(all);
+        let finished_tasks = all_pods.iter().filter(is_finished_task).cloned().collect();
+        let pods = by_server(all_pods);
 
-        let certificates = certificates::prepare(api, objects, record.as_ref(), known.take()).await?;
-        let address = |(server, pod): (&Server, &Pod)| {
-            let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
-            Some((*server, if ip.contains(':') { format!("[{ip}]:{PORT}") } else { format!("{ip}:{PORT}") }))
-        };
-        let addresses = pods.iter().filter(|(_, pod)| is_running(pod)).filter_map(address).collect();
+        let certificates =
+            certificates::prepare(api, objects, record.as_ref(), cached_certificates.take()).await?;
+        let running = pods.iter().filter(|(_, pod)| is_running(pod));
+        let addresses = running.filter_map(|(server, pod)| Some((*server, address(pod)?))).collect();
         let servers = Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
-        *known = Some(certificates);
+        *cached_certificates = Some(certificates);
 
         let pod = |(server, pod): (&Server, &Pod)| {
-            let policy =
-                pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
-            // A different pull policy may provide the image.
-            let can_retry = failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy());
-            let seen = crate::plan::Pod {
-                template: template_of(pod),
-                failure: failure(pod),
-                running: is_running(pod),
-                ready: is_ready(pod) && servers.statuses.get(server).is_some_and(|status| status.ready),
-                terminating: pod.metadata.deletion_timestamp.is_some(),
-                finished: can_retry || matches!(phase(pod), "Failed" | "Succeeded"),
-            };
-            (*server, seen)
-        };
-        let volume = |(server, volume): (&Server, &PersistentVolumeClaim)| {
-            let terminating =
-                volume.metadata.deletion_timestamp.is_some() || claim_phase(volume) == Some("Lost");
-            (
-                *server,
-                Volume {
-                    uid: volume.uid().unwrap_or_default(),
-                    terminating,
-                    outdated: objects.is_outdated(volume),
-                    unused: is_unused(volume),
-                },
-            )
+            let is_server_ready = servers.statuses.get(server).is_some_and(|status| status.ready);
+            (*server, observe_pod(pod, is_server_ready, objects))
         };
         let observed = Observed {
             record,
-            volumes: volumes.iter().map(volume).collect(),
+            volumes: volumes
+                .iter()
+                .map(|(server, claim)| (*server, observe_volume(claim, objects)))
+                .collect(),
             pods: pods.iter().map(pod).collect(),
             cluster: servers.cluster_state(),
             refused: Default::default(),
@@ -149,26 +130,57 @@ impl Observation {
             backup_volume,
             image_check,
             recovery,
-            finished_tasks: over,
+            finished_tasks,
             name: objects.name(),
         })
     }
 
     /// Returns the first volume or pod that Kubernetes has accepted but cannot provide.
-    pub(crate) async fn find_refusal(&self, api: &Api) -> Result<Option<Refusal>, StepError> {
+    pub(crate) async fn find_refusal(&self, api: &Api) -> Result<Option<StepRefusal>, StepError> {
         let backup_volume = self.backup_volume.iter().filter(|_| self.observed.backup == Task::Running);
         let claims = self.volumes.values().chain(backup_volume);
         for claim in claims.filter(|claim| claim_phase(claim) == Some("Pending")) {
             let events = api.events(&claim.uid().unwrap_or_default()).await?;
-            if let Some(refusal) = Refusal::from_claim_events(&claim.name_any(), &events) {
+            if let Some(refusal) = StepRefusal::from_claim_events(&claim.name_any(), &events) {
                 return Ok(Some(refusal));
             }
         }
         // A failed backup is retried with another command, and has a message of its own.
         let backups = self.backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
         let mut pods = self.pods.values().chain(&self.image_check).chain(backups).chain(&self.recovery);
-        Ok(pods.find_map(Refusal::from_pod))
+        Ok(pods.find_map(StepRefusal::from_pod))
     }
+}
+
+/// Returns what the plan needs to know about a server's pod.
+fn observe_pod(pod: &Pod, is_server_ready: bool, objects: &Objects<'_>) -> crate::plan::Pod {
+    let policy = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
+    // A different pull policy may provide the image.
+    let can_retry = failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy());
+    crate::plan::Pod {
+        template: template_of(pod),
+        failure: failure(pod),
+        running: is_running(pod),
+        ready: is_ready(pod) && is_server_ready,
+        terminating: pod.metadata.deletion_timestamp.is_some(),
+        finished: can_retry || matches!(phase(pod), "Failed" | "Succeeded"),
+    }
+}
+
+/// Returns what the plan needs to know about a server's volume.
+fn observe_volume(claim: &PersistentVolumeClaim, objects: &Objects<'_>) -> Volume {
+    Volume {
+        uid: claim.uid().unwrap_or_default(),
+        terminating: claim.metadata.deletion_timestamp.is_some() || claim_phase(claim) == Some("Lost"),
+        outdated: objects.is_outdated(claim),
+        unused: is_unused(claim),
+    }
+}
+
+/// Returns the address at which the operator reaches a pod's server.
+fn address(pod: &Pod) -> Option<String> {
+    let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
+    Some(if ip.contains(':') { format!("[{ip}]:{PORT}") } else { format!("{ip}:{PORT}") })
 }
 
 /// Groups objects by their server label.
@@ -191,7 +203,7 @@ fn is_running(pod: &Pod) -> bool {
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
-    conditions.into_iter().flatten().any(|one| one.type_ == "Ready" && one.status == "True")
+    conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Returns the state of a task for which these pods are tried in order.

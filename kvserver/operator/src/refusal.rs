@@ -11,14 +11,14 @@ use std::fmt;
 
 /// A problem that only a user can solve.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct StepRefusal {
     /// The reason of the `Refused` condition and of the event.
     pub reason: &'static str,
     /// What failed, why, and what to do.
     pub message: String,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for StepRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
@@ -29,35 +29,35 @@ pub(crate) const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// The reason for an object that belongs to somebody else.
 pub(crate) const NAME_TAKEN: &str = "NameTaken";
 
-impl Refusal {
+impl StepRefusal {
     /// Returns a refusal by the operator or the servers.
-    pub(crate) fn general(message: String) -> Refusal {
-        Refusal { reason: "CannotBeDone", message }
+    pub(crate) fn general(message: String) -> StepRefusal {
+        StepRefusal { reason: "CannotBeDone", message }
     }
 
     /// Explains an error from the API server, unless it is temporary. `action` is, for example, "create Pod kv-s1".
-    pub(crate) fn from_api(action: &str, code: u16, text: &str) -> Option<Refusal> {
-        let has = |words: &str| text.contains(words);
+    pub(crate) fn from_api(action: &str, code: u16, text: &str) -> Option<StepRefusal> {
+        let contains = |phrase: &str| text.contains(phrase);
         let is_volume = action.contains("PersistentVolumeClaim");
         let (reason, remedy) = match code {
             // Both end by themselves: the first while a quota or a namespace is new, the second with the namespace.
-            403 if has("status unknown for quota") || has("being terminated") => return None,
-            403 if has("exceeded quota") && has("storage=") => {
+            403 if contains("status unknown for quota") || contains("being terminated") => return None,
+            403 if contains("exceeded quota") && contains("storage=") => {
                 (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.storage.size")
             }
-            403 if has("exceeded quota") && (has("cpu=") || has("memory=")) => {
+            403 if contains("exceeded quota") && (contains("cpu=") || contains("memory=")) => {
                 (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.resources")
             }
-            403 if has("exceeded quota") => (QUOTA_EXCEEDED, "Raise the namespace's quota"),
-            403 if has("failed quota") => ("ResourcesRequired", "Set these values in spec.resources"),
-            403 if has("PodSecurity") => (
+            403 if contains("exceeded quota") => (QUOTA_EXCEEDED, "Raise the namespace's quota"),
+            403 if contains("failed quota") => ("ResourcesRequired", "Set these values in spec.resources"),
+            403 if contains("PodSecurity") => (
                 "PodSecurity",
                 "The pods meet the `restricted` profile of Kubernetes 1.34; enforce that version",
             ),
-            403 if has(" cannot ") && has(" resource ") => {
+            403 if contains(" cannot ") && contains(" resource ") => {
                 ("Forbidden", "Apply the manifests of this version of the operator, which include its role")
             }
-            400 | 403 | 422 if has("webhook") || has("AdmissionPolicy") => {
+            400 | 403 | 422 if contains("webhook") || contains("AdmissionPolicy") => {
                 ("AdmissionDenied", "Change the spec to meet that policy, or exempt this cluster from it")
             }
             400 | 403 | 422 if is_volume => ("InvalidStorage", "Correct spec.storage; a valid size is 10Gi"),
@@ -68,12 +68,13 @@ impl Refusal {
             _ => return None,
         };
         // The API server repeats the object's name before the cause.
-        let marks = ["is forbidden: ", "is invalid: ", "cannot be handled as a PersistentVolumeClaim: "];
-        let cause = marks.iter().find_map(|mark| text.split_once(mark)).map_or(text, |(_, cause)| cause);
-        Some(Refusal { reason, message: format!("Cannot {action}: {}. {remedy}", sentence(cause)) })
+        let markers = ["is forbidden: ", "is invalid: ", "cannot be handled as a PersistentVolumeClaim: "];
+        let cause =
+            markers.iter().find_map(|marker| text.split_once(marker)).map_or(text, |(_, cause)| cause);
+        Some(StepRefusal { reason, message: format!("Cannot {action}: {}. {remedy}", one_line(cause)) })
     }
 
-    pub(crate) fn name_taken(kind: &str, name: &str, owner: Option<&String>) -> Refusal {
+    pub(crate) fn name_taken(kind: &str, name: &str, owner: Option<&String>) -> StepRefusal {
         let message = match owner {
             Some(owner) => format!(
                 "Cannot create {kind} {name}: the cluster {owner} uses that name. Give this cluster another name"
@@ -83,26 +84,27 @@ impl Refusal {
                  this cluster another name"
             ),
         };
-        Refusal { reason: NAME_TAKEN, message }
+        StepRefusal { reason: NAME_TAKEN, message }
     }
 
     /// Explains why a volume claim is still pending, based on its events.
-    pub(crate) fn from_claim_events(claim: &str, events: &[Event]) -> Option<Refusal> {
+    pub(crate) fn from_claim_events(claim: &str, events: &[Event]) -> Option<StepRefusal> {
         let is_failure =
             |event: &&Event| matches!(event.reason.as_deref(), Some("ProvisioningFailed" | "FailedBinding"));
         let latest = events.iter().filter(is_failure).max_by_key(|event| event.last_timestamp.clone())?;
-        let cause = sentence(latest.message.as_deref()?);
+        let cause = one_line(latest.message.as_deref()?);
         let (reason, remedy) = if cause.contains("storageclass") || cause.contains("no storage class") {
             ("StorageClassNotFound", "Set spec.storage.class to one that `kubectl get storageclass` lists")
         } else {
             ("ProvisioningFailed", "Provide the storage, or change spec.storage")
         };
-        Some(Refusal { reason, message: format!("Volume {claim} has no storage: {cause}. {remedy}") })
+        Some(StepRefusal { reason, message: format!("Volume {claim} has no storage: {cause}. {remedy}") })
     }
 
     /// Explains why a pod cannot run, unless it is merely starting.
-    pub(crate) fn from_pod(pod: &Pod) -> Option<Refusal> {
-        let (name, spec) = (pod.name_any(), pod.spec.as_ref()?);
+    pub(crate) fn from_pod(pod: &Pod) -> Option<StepRefusal> {
+        let name = pod.name_any();
+        let spec = pod.spec.as_ref()?;
         let image = spec.containers.first()?.image.as_deref()?;
         let cause = pod_problem(pod).unwrap_or_default();
         let (reason, message) = match failure(pod)? {
@@ -134,23 +136,23 @@ impl Refusal {
                 ),
             ),
         };
-        Some(Refusal { reason, message })
+        Some(StepRefusal { reason, message })
     }
 }
 
 /// Returns text on one line and without a final period.
-fn sentence(text: &str) -> String {
+fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
 }
 
 /// Returns each container's name with its current and previous state.
 fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
-    let all = pod
+    let containers = pod
         .status
         .iter()
         .flat_map(|status| status.init_container_statuses.iter().chain(&status.container_statuses).flatten());
     let stopped =
-        all.filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
+        containers.filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
     stopped.flat_map(|container| {
         container.state.iter().chain(&container.last_state).map(|state| (container.name.as_str(), state))
     })
@@ -159,7 +161,7 @@ fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> 
 /// Returns the program that the container runtime did not find. Containers are named after their programs.
 fn missing_program(pod: &Pod) -> Option<&str> {
     container_states(pod).find_map(|(program, state)| {
-        let text = state.terminated.as_ref().and_then(|ended| ended.message.as_ref());
+        let text = state.terminated.as_ref().and_then(|termination| termination.message.as_ref());
         let text = text.or_else(|| state.waiting.as_ref()?.message.as_ref())?;
         (text.contains("executable file") && text.contains("not found")).then_some(program)
     })
@@ -173,14 +175,14 @@ pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
             .waiting
             .as_ref()
             .and_then(|waiting| waiting.reason.as_deref())
-            .is_some_and(|why| pull_errors.contains(&why))
+            .is_some_and(|reason| pull_errors.contains(&reason))
     };
     if missing_program(pod).is_some() || container_states(pod).any(|(_, state)| cannot_pull(state)) {
         Some(Failure::Image)
     } else if pod.metadata.deletion_timestamp.is_some() {
         None
     } else if container_states(pod)
-        .any(|(_, state)| state.terminated.as_ref().is_some_and(|end| end.exit_code != 0))
+        .any(|(_, state)| state.terminated.as_ref().is_some_and(|termination| termination.exit_code != 0))
     {
         Some(Failure::Crash)
     } else {
@@ -190,8 +192,10 @@ pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
 
 fn unscheduled(pod: &Pod) -> Option<&str> {
     let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
-    let text =
-        conditions.find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.as_deref()?;
+    let text = conditions
+        .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?
+        .message
+        .as_deref()?;
     // The rest describes which pods could be preempted.
     text.split(" preemption:").next()
 }
@@ -211,20 +215,21 @@ pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
             "its node {node} is not responding. If the node is permanently lost, run: kubectl delete node {node}"
         ));
     }
-    let ended = container_states(pod).find_map(|(_, state)| {
-        let end = state.terminated.as_ref().filter(|end| end.exit_code != 0)?;
+    let exit_reason = container_states(pod).find_map(|(_, state)| {
+        let termination = state.terminated.as_ref().filter(|termination| termination.exit_code != 0)?;
         // The output of a program that was killed does not say why.
-        end.reason
+        termination
+            .reason
             .as_deref()
-            .filter(|why| *why == "OOMKilled")
-            .or(end.message.as_deref())
-            .or(end.reason.as_deref())
+            .filter(|reason| *reason == "OOMKilled")
+            .or(termination.message.as_deref())
+            .or(termination.reason.as_deref())
     });
     let waiting = container_states(pod).find_map(|(_, state)| {
         let waiting = state.waiting.as_ref()?;
         waiting.message.as_deref().or(waiting.reason.as_deref())
     });
-    let lines = ended.or(waiting).or_else(|| unscheduled(pod))?.trim().lines();
+    let lines = exit_reason.or(waiting).or_else(|| unscheduled(pod))?.trim().lines();
     // A hint may follow the error.
-    Some(sentence(lines.clone().rfind(|line| line.starts_with("error")).or(lines.last())?))
+    Some(one_line(lines.clone().rfind(|line| line.starts_with("error")).or(lines.last())?))
 }

@@ -2,7 +2,7 @@
 
 use crate::observation::Observation;
 use crate::plan::{Problem, Record, Stage, Step, WaitReason};
-use crate::refusal::{Refusal, pod_problem};
+use crate::refusal::{StepRefusal, pod_problem};
 use crate::resource::{GROUP, RaftCluster};
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
@@ -19,65 +19,71 @@ fn names(servers: &[Server]) -> String {
 
 /// Returns what to report before a step, usually a single message. If a membership change completed between two rounds,
 /// its phases are reported in order.
-pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessage> {
-    let record = look.observed.record.as_ref();
-    let coming = record.and_then(|record| record.newcomer);
-    let one = |name, text: String| vec![(name, text)];
-    let of = |server: &Server| {
-        if coming.is_some_and(|coming| coming.server == *server) { "AddLearner" } else { NO_STEP }
+pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<StepMessage> {
+    let record = observation.observed.record.as_ref();
+    let newcomer = record.and_then(|record| record.newcomer);
+    let single = |name, text: String| vec![(name, text)];
+    let step_name = |server: &Server| {
+        if newcomer.is_some_and(|newcomer| newcomer.server == *server) { "AddLearner" } else { NO_STEP }
     };
     match step {
-        Step::Write(next) => record_change_messages(record, next, look),
-        Step::CreateVolume(server) => one(of(server), format!("Creating the volume for {server}")),
-        Step::CreatePod(server, _) => one(of(server), format!("Starting {server}")),
+        Step::Write(next) => record_change_messages(record, next, observation),
+        Step::CreateVolume(server) => single(step_name(server), format!("Creating the volume for {server}")),
+        Step::CreatePod(server, _) => single(step_name(server), format!("Starting {server}")),
         Step::DeletePod(server) | Step::Interrupt(server) => {
-            let cluster = look.observed.cluster.as_ref();
+            let cluster = observation.observed.cluster.as_ref();
             if cluster.is_some_and(|cluster| cluster.voters.contains(server)) {
-                one("Restart", format!("Restarting {server} to apply changes"))
+                single("Restart", format!("Restarting {server} to apply changes"))
             } else {
-                one(NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
+                single(NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
             }
         }
         Step::DeleteVolume(server)
-            if look.observed.volumes.get(server).is_some_and(|volume| volume.outdated) =>
+            if observation.observed.volumes.get(server).is_some_and(|volume| volume.outdated) =>
         {
-            one(NO_STEP, format!("Deleting the unused volume for {server}, because spec.storage has changed"))
+            single(
+                NO_STEP,
+                format!("Deleting the unused volume for {server}, because spec.storage has changed"),
+            )
         }
         Step::DeleteVolume(server) => {
-            one(NO_STEP, format!("Deleting the volume for {server}, which has left the cluster"))
+            single(NO_STEP, format!("Deleting the volume for {server}, which has left the cluster"))
         }
         Step::Transfer { from, to } => {
-            one("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
+            single("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
         }
-        Step::Join(server, _) => one("AddLearner", format!("Adding {server} to the cluster")),
-        Step::Remove(server) => one(
+        Step::Join(server, _) => single("AddLearner", format!("Adding {server} to the cluster")),
+        Step::Remove(server) => single(
             "EnterJoint",
             format!(
                 "Removing {server}: decisions need a majority of both the old and the new configuration until the \
                  change is complete"
             ),
         ),
-        Step::Bootstrap(lost) => one(
+        Step::Bootstrap(lost) => single(
             NO_STEP,
             format!("Creating the cluster without {}, whose volumes were lost before bootstrap", names(lost)),
         ),
-        Step::CheckImage => one("CheckImage", "Checking the new image".to_owned()),
-        Step::Backup => one("Backup", "Taking a backup before restarting the first server".to_owned()),
+        Step::CheckImage => single("CheckImage", "Checking the new image".to_owned()),
+        Step::Backup => single("Backup", "Taking a backup before restarting the first server".to_owned()),
         Step::Recover(server) => {
-            let why = look
+            let reason = observation
                 .recovery
                 .as_ref()
                 .and_then(pod_problem)
-                .map(|why| format!(": {why}"))
+                .map(|reason| format!(": {reason}"))
                 .unwrap_or_default();
-            one("Recover", format!("Creating a new cluster from {server}'s volume{why}"))
+            single("Recover", format!("Creating a new cluster from {server}'s volume{reason}"))
         }
-        Step::Wait(waits @ WaitReason::Starting(server)) => {
-            one(of(server), wait_message(waits).1 + &wait_details(waits, look))
+        Step::Wait(wait_reason @ WaitReason::Starting(server)) => {
+            single(step_name(server), wait_message(wait_reason).1 + &wait_details(wait_reason, observation))
         }
-        Step::Wait(waits) => one(wait_message(waits).0, wait_message(waits).1 + &wait_details(waits, look)),
-        Step::Stop(problem) => one(NO_STEP, explain_problem(problem, look).message),
-        Step::Done => one(NO_STEP, "The cluster is up to date".to_owned()),
+        Step::Wait(wait_reason) => single(
+            wait_message(wait_reason).0,
+            wait_message(wait_reason).1 + &wait_details(wait_reason, observation),
+        ),
+        Step::Stop(problem) => single(NO_STEP, explain_problem(problem, observation).message),
+        Step::Done => single(NO_STEP, "The cluster is up to date".to_owned()),
     }
 }
 
@@ -92,22 +98,29 @@ pub(crate) fn messages_after(step: &Step) -> Vec<StepMessage> {
     }
 }
 
-fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observation) -> Vec<StepMessage> {
-    let Some(before) = before else {
+fn record_change_messages(
+    old_record: Option<&Record>,
+    next: &Record,
+    observation: &Observation,
+) -> Vec<StepMessage> {
+    let Some(old_record) = old_record else {
         return vec![(NO_STEP, format!("Creating a cluster of {} servers", next.founders.0))];
     };
-    match (before.newcomer, next.newcomer) {
+    match (old_record.newcomer, next.newcomer) {
         (None, Some(newcomer)) => {
             let server = newcomer.server;
             let text = match newcomer.replaces {
-                Some(gone) => format!("Replacing {gone}, whose volume was lost, with new server {server}"),
+                Some(replaced) => {
+                    format!("Replacing {replaced}, whose volume was lost, with new server {server}")
+                }
                 None => format!("Adding new server {server}"),
             };
             vec![("AddLearner", text)]
         }
         (Some(newcomer), None) => {
             let server = newcomer.server;
-            if !look.observed.cluster.as_ref().is_some_and(|cluster| cluster.voters.contains(&server)) {
+            if !observation.observed.cluster.as_ref().is_some_and(|cluster| cluster.voters.contains(&server))
+            {
                 return vec![(NO_STEP, format!("{server} is no longer needed and will not be added"))];
             }
             vec![
@@ -123,14 +136,14 @@ fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observa
                 ("LeaveJoint", format!("{server} is now a voter")),
             ]
         }
-        _ if before.stage == Stage::Servers && next.stage == Stage::Founded => {
+        _ if old_record.stage == Stage::Servers && next.stage == Stage::Founded => {
             vec![(NO_STEP, "The cluster has elected its first leader".to_owned())]
         }
         _ => {
             let changed = next
                 .templates
                 .iter()
-                .filter(|(server, new)| before.templates.get(server).is_some_and(|old| old != *new));
+                .filter(|(server, new)| old_record.templates.get(server).is_some_and(|old| old != *new));
             changed
                 .map(|(server, new)| {
                     ("Restart", format!("Updating {server} to image {} and the current settings", new.image))
@@ -140,8 +153,8 @@ fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observa
     }
 }
 
-fn wait_message(waits: &WaitReason) -> StepMessage {
-    match waits {
+fn wait_message(wait_reason: &WaitReason) -> StepMessage {
+    match wait_reason {
         WaitReason::Volume(server) => (NO_STEP, format!("Waiting for {server}'s volume to be deleted")),
         WaitReason::Pod(server) => (NO_STEP, format!("Waiting for {server} to stop")),
         WaitReason::Starting(server) => (NO_STEP, format!("Waiting for {server} to become ready")),
@@ -154,24 +167,25 @@ fn wait_message(waits: &WaitReason) -> StepMessage {
 }
 
 /// Returns why an operation has not finished, if Kubernetes or the server itself reports a reason.
-fn wait_details(waits: &WaitReason, look: &Observation) -> String {
-    let pod = match waits {
-        WaitReason::Starting(server) | WaitReason::Pod(server) => look.pods.get(server),
-        WaitReason::Backup => look.backups.iter().flatten().last(),
+fn wait_details(wait_reason: &WaitReason, observation: &Observation) -> String {
+    let pod = match wait_reason {
+        WaitReason::Starting(server) | WaitReason::Pod(server) => observation.pods.get(server),
+        WaitReason::Backup => observation.backups.iter().flatten().last(),
         _ => None,
     };
-    pod.and_then(pod_problem).map(|why| format!(": {why}")).unwrap_or_default()
+    pod.and_then(pod_problem).map(|reason| format!(": {reason}")).unwrap_or_default()
 }
 
 /// Returns why the operator has stopped, and what to do.
-pub(crate) fn explain_problem(problem: &Problem, look: &Observation) -> Refusal {
-    Refusal::general(match problem {
+pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> StepRefusal {
+    StepRefusal::general(match problem {
         Problem::ImageUnusable => {
-            let pod = look.image_check.as_ref();
-            let why = pod.and_then(Refusal::from_pod).map_or("The new image does not start".to_owned(), |why| why.message);
+            let pod = observation.image_check.as_ref();
+            let refusal = pod.and_then(StepRefusal::from_pod);
+let reason = refusal.map_or("The new image does not start".to_owned(), |refusal| refusal.message);
             let retry = pod.map(|pod| format!(". To check it again: kubectl delete pod {}", pod.name_any()));
-            let message = format!("{why}. No server was restarted{}", retry.unwrap_or_default());
-            return Refusal { reason: "ImageUnusable", message };
+            let message = format!("{reason}. No server was restarted{}", retry.unwrap_or_default());
+            return StepRefusal { reason: "ImageUnusable", message };
         }
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
         Problem::NoRecord => {
@@ -182,20 +196,20 @@ pub(crate) fn explain_problem(problem: &Problem, look: &Observation) -> Refusal 
         Problem::NoIds => {
             "All 255 server IDs have been used. Create a new cluster and restore a backup there".to_owned()
         }
-        Problem::MajorityLost(left) if left.is_empty() => {
+        Problem::MajorityLost(survivors) if survivors.is_empty() => {
             "All volumes are lost. Delete this resource and its config map, recreate the cluster, and restore a \
              backup"
                 .to_owned()
         }
-        Problem::MajorityLost(left) => format!(
+        Problem::MajorityLost(survivors) => format!(
             "A majority of the volumes is permanently lost, so the cluster cannot write. The volumes of {} \
              remain. To create a new cluster from one of them, run the following command; writes that only \
              the lost servers confirmed cannot be recovered: kubectl patch {} {} --type merge --patch \
              '{{\"spec\":{{\"recoverFrom\":\"{}\"}}}}'",
-            names(left),
+            names(survivors),
             RaftCluster::kind(&()).to_lowercase(),
-            look.name,
-            left[0]
+            observation.name,
+            survivors[0]
         ),
         Problem::NothingToRecover => {
             "spec.recoverFrom applies only if a majority of the volumes are lost, and must name a server whose \
@@ -203,12 +217,12 @@ pub(crate) fn explain_problem(problem: &Problem, look: &Observation) -> Refusal 
                 .to_owned()
         }
         Problem::BackupFailed => {
-            let why = look.backups.iter().flatten().next().and_then(pod_problem).unwrap_or_default();
+            let reason = observation.backups.iter().flatten().next().and_then(pod_problem).unwrap_or_default();
             format!(
-                "The backup before the image change failed, so no server was restarted: {why}. To retry: \
+                "The backup before the image change failed, so no server was restarted: {reason}. To retry: \
                  kubectl delete pod --selector {GROUP}/cluster={},{GROUP}/role=task. To skip the backup, set \
                  `spec.backup: false`",
-                look.name
+                observation.name
             )
         }
     })

@@ -6,7 +6,7 @@ use crate::certificates::Certificates;
 use crate::objects::Objects;
 use crate::observation::{Observation, read_record};
 use crate::plan::{Desired, Step, plan};
-use crate::refusal::Refusal;
+use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, explain_problem, messages_after, messages_before};
 use crate::resource::RaftCluster;
 use crate::status::publish;
@@ -37,16 +37,17 @@ pub async fn run(api: Api) -> Result<(), StepError> {
             Ok(clusters) => {
                 managed.retain(|_, task| !task.is_finished());
                 for cluster in clusters {
-                    let (name, uid) = (cluster.name_any(), cluster.uid().unwrap_or_default());
+                    let name = cluster.name_any();
+                    let uid = cluster.uid().unwrap_or_default();
                     managed.entry(uid.clone()).or_insert_with(|| spawn_local(manage(api.clone(), name, uid)));
                 }
             }
-            Err(StepError::Kubernetes(why)) if has_status(&why, 404) => {
-                let message = format!("{why}. Apply all of the operator's manifests");
-                return Err(StepError::Refused(Refusal::general(message)));
+            Err(StepError::Kubernetes(error)) if has_status(&error, 404) => {
+                let message = format!("{error}. Apply all of the operator's manifests");
+                return Err(StepError::Refused(StepRefusal::general(message)));
             }
-            Err(why @ StepError::Refused(_)) => return Err(why),
-            Err(why) => tracing::warn!("{why}"),
+            Err(error @ StepError::Refused(_)) => return Err(error),
+            Err(error) => tracing::warn!("{error}"),
         }
         sleep(STABLE_INTERVAL).await;
     }
@@ -61,42 +62,46 @@ struct RoundState {
     /// The step that failed in the last round and has been reported.
     failed: Option<Step>,
     /// The servers whose pods Kubernetes has refused, and when it last did.
-    refused_pods: BTreeMap<Server, (Refusal, Instant)>,
+    refused_pods: BTreeMap<Server, (StepRefusal, Instant)>,
 }
 
 /// Manages one cluster until its resource is deleted.
 async fn manage(api: Api, name: String, uid: String) {
-    let (mut memory, mut logged) = (RoundState::default(), String::new());
+    let mut round_state = RoundState::default();
+    let mut last_error = String::new();
     loop {
         let pause = match api.get::<RaftCluster>(&name).await {
             Ok(Some(mut cluster)) if cluster.uid().as_ref() == Some(&uid) => {
-                match run_round(&api, &mut cluster, &mut memory).await {
-                    Err(StepError::Refused(why)) => {
-                        let message = (NO_STEP, why.message.clone());
-                        publish(&api, &mut cluster, None, message, Some(&why)).await.map(|()| STABLE_INTERVAL)
+                match run_round(&api, &mut cluster, &mut round_state).await {
+                    Err(StepError::Refused(error)) => {
+                        let message = (NO_STEP, error.message.clone());
+                        publish(&api, &mut cluster, None, message, Some(&error))
+                            .await
+                            .map(|()| STABLE_INTERVAL)
                     }
                     other => other,
                 }
             }
             Ok(_) => return,
-            Err(why) => Err(why),
+            Err(error) => Err(error),
         };
-        let why = pause.as_ref().err().map(ToString::to_string).unwrap_or_default();
-        if why != logged && !why.is_empty() {
-            tracing::warn!("{name}: {why}");
+        let error = pause.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        if error != last_error && !error.is_empty() {
+            tracing::warn!("{name}: {error}");
         }
-        logged = why;
+        last_error = error;
         sleep(pause.unwrap_or(STABLE_INTERVAL)).await;
     }
 }
 
 fn desired(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<Desired, StepError> {
-    let (spec, refuse) = (&cluster.spec, |why| StepError::Refused(Refusal::general(why)));
+    let spec = &cluster.spec;
+    let refuse = |reason| StepError::Refused(StepRefusal::general(reason));
     let recover = spec.recover_from.as_ref().map(|server| server.parse()).transpose();
     let recover =
         recover.map_err(|_| refuse("spec.recoverFrom must be a server ID, for example s1".to_owned()))?;
     match spec.mode_error() {
-        Some(why) => Err(refuse(why)),
+        Some(error) => Err(refuse(error)),
         None => {
             Ok(Desired { size: spec.replicas, template: objects.template(), backup: spec.backup, recover })
         }
@@ -109,13 +114,13 @@ async fn create_services(
     api: &Api,
     objects: &Objects<'_>,
     is_new: bool,
-) -> Result<Option<Refusal>, StepError> {
+) -> Result<Option<StepRefusal>, StepError> {
     let existing: Vec<Service> = api.list(&objects.selector()).await?;
     let mut results = Vec::new();
     for service in objects.services() {
         if existing.iter().all(|other| other.name_any() != service.name_any()) {
             match api.create(&service).await {
-                Err(why) if is_new && service.name_any() == objects.subdomain => return Err(why),
+                Err(error) if is_new && service.name_any() == objects.subdomain => return Err(error),
                 result => results.push(result),
             }
         }
@@ -123,20 +128,27 @@ async fn create_services(
     // Kubernetes 1.20 and earlier do not have this version of disruption budgets.
     match api.list::<PodDisruptionBudget>(&objects.selector()).await {
         Ok(budgets) if budgets.is_empty() => results.push(api.create(&objects.disruption_budget()).await),
-        Err(StepError::Kubernetes(why)) if has_status(&why, 404) => {}
-        listed => results.push(listed.map(drop)),
+        Err(StepError::Kubernetes(error)) if has_status(&error, 404) => {}
+        result => results.push(result.map(drop)),
     }
     match results.into_iter().collect() {
         Ok(()) => Ok(None),
-        Err(StepError::Refused(why)) => Ok(Some(why)),
-        Err(why) => Err(why),
+        Err(StepError::Refused(refusal)) => Ok(Some(refusal)),
+        Err(error) => Err(error),
     }
 }
 
 /// Deletes the pods of finished tasks, and a backup volume that would never get storage.
-async fn clean_up_tasks(api: &Api, objects: &Objects<'_>, look: &Observation) -> Result<(), StepError> {
-    let outdated = look.backup_volume.as_ref().filter(|claim| objects.is_outdated(claim));
-    for pod in look.finished_tasks.iter().chain(look.backups.iter().flatten().filter(|_| outdated.is_some()))
+async fn clean_up_tasks(
+    api: &Api,
+    objects: &Objects<'_>,
+    observation: &Observation,
+) -> Result<(), StepError> {
+    let outdated = observation.backup_volume.as_ref().filter(|claim| objects.is_outdated(claim));
+    for pod in observation
+        .finished_tasks
+        .iter()
+        .chain(observation.backups.iter().flatten().filter(|_| outdated.is_some()))
     {
         api.delete(pod, false).await?;
     }
@@ -150,33 +162,35 @@ async fn clean_up_tasks(api: &Api, objects: &Objects<'_>, look: &Observation) ->
 async fn run_round(
     api: &Api,
     cluster: &mut RaftCluster,
-    memory: &mut RoundState,
+    round_state: &mut RoundState,
 ) -> Result<Duration, StepError> {
-    let copy = cluster.clone();
-    let mut objects = Objects::new(&copy);
-    let wanted = desired(cluster, &objects)?;
-    if memory.generation != cluster.metadata.generation {
-        (memory.generation, memory.failed) = (cluster.metadata.generation, None);
-        memory.refused_pods.clear();
+    let resource = cluster.clone();
+    let mut objects = Objects::new(&resource);
+    let desired_state = desired(cluster, &objects)?;
+    if round_state.generation != cluster.metadata.generation {
+        (round_state.generation, round_state.failed) = (cluster.metadata.generation, None);
+        round_state.refused_pods.clear();
     }
     let record = read_record(api, &mut objects).await?;
     let refused_service = create_services(api, &objects, record.is_none()).await?;
-    let mut look = Observation::collect(api, &mut objects, record, &mut memory.certificates).await?;
-    clean_up_tasks(api, &objects, &look).await?;
+    let mut observation =
+        Observation::collect(api, &mut objects, record, &mut round_state.certificates).await?;
+    clean_up_tasks(api, &objects, &observation).await?;
 
     // A refusal that has not been repeated concerns a pod that is no longer needed.
-    memory
-        .refused_pods
-        .retain(|server, (_, at)| !look.pods.contains_key(server) && at.elapsed() < 3 * RETRY_INTERVAL);
-    let recent = memory.refused_pods.iter().filter(|(_, (_, at))| at.elapsed() < RETRY_INTERVAL);
-    look.observed.refused = recent.map(|(server, _)| *server).collect();
-    let step = plan(&look.observed, &wanted);
-    let refusal = match (&step, memory.refused_pods.values().next()) {
-        (Step::Stop(problem), _) => Some(explain_problem(problem, &look)),
+    round_state.refused_pods.retain(|server, (_, refused_at)| {
+        !observation.pods.contains_key(server) && refused_at.elapsed() < 3 * RETRY_INTERVAL
+    });
+    let recent =
+        round_state.refused_pods.iter().filter(|(_, (_, refused_at))| refused_at.elapsed() < RETRY_INTERVAL);
+    observation.observed.refused = recent.map(|(server, _)| *server).collect();
+    let step = plan(&observation.observed, &desired_state);
+    let refusal = match (&step, round_state.refused_pods.values().next()) {
+        (Step::Stop(problem), _) => Some(explain_problem(problem, &observation)),
         (_, Some((refusal, _))) => Some(refusal.clone()),
-        _ => look.find_refusal(api).await?.or(refused_service),
+        _ => observation.find_refusal(api).await?.or(refused_service),
     };
-    execute_and_report(api, cluster, &objects, (&look, &step), refusal, memory).await
+    execute_and_report(api, cluster, &objects, (&observation, &step), refusal, round_state).await
 }
 
 /// Executes a step and reports it, together with a problem that is already known.
@@ -184,17 +198,17 @@ async fn execute_and_report(
     api: &Api,
     cluster: &mut RaftCluster,
     objects: &Objects<'_>,
-    round @ (look, step): (&Observation, &Step),
-    refusal: Option<Refusal>,
-    memory: &mut RoundState,
+    round @ (observation, step): (&Observation, &Step),
+    refusal: Option<StepRefusal>,
+    round_state: &mut RoundState,
 ) -> Result<Duration, StepError> {
-    let mut messages = messages_before(step, look);
+    let mut messages = messages_before(step, observation);
     let (name, text) =
         messages.last().cloned().unwrap_or((NO_STEP, "Updating the record of the servers".to_owned()));
     let is_idle = matches!(step, Step::Wait(_) | Step::Stop(_) | Step::Done);
     let is_retry = match step {
-        Step::CreatePod(server, _) if memory.refused_pods.contains_key(server) => true,
-        _ => memory.failed.take().as_ref() == Some(step),
+        Step::CreatePod(server, _) if round_state.refused_pods.contains_key(server) => true,
+        _ => round_state.failed.take().as_ref() == Some(step),
     };
     if let (Some(refusal), Step::Wait(_)) = (&refusal, step) {
         messages = vec![(name, refusal.message.clone())];
@@ -202,14 +216,14 @@ async fn execute_and_report(
     for message in messages.into_iter().filter(|_| !is_retry) {
         publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
     }
-    let (text, refusal) = match execute_step(api, objects, look, step).await {
+    let (text, refusal) = match execute_step(api, objects, observation, step).await {
         Ok(()) => {
             for message in messages_after(step) {
                 publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
             }
             if let Step::Write(_) = step {
                 // The server may have a new template.
-                memory.refused_pods.clear();
+                round_state.refused_pods.clear();
             }
             let is_stable = *step == Step::Done || is_idle && refusal.is_some();
             return Ok(if is_stable { STABLE_INTERVAL } else { CHANGING_INTERVAL });
@@ -218,16 +232,16 @@ async fn execute_and_report(
         Err(StepError::Transient(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {
             return Ok(CHANGING_INTERVAL);
         }
-        Err(StepError::Refused(why)) => {
+        Err(StepError::Refused(error)) => {
             if let Step::CreatePod(server, _) = step {
-                memory.refused_pods.insert(*server, (why, Instant::now()));
+                round_state.refused_pods.insert(*server, (error, Instant::now()));
                 return Ok(CHANGING_INTERVAL);
             }
-            (why.message.clone(), Some(why))
+            (error.message.clone(), Some(error))
         }
-        Err(why) => (format!("{text}. Cannot proceed yet: {why}"), refusal),
+        Err(error) => (format!("{text}. Cannot proceed yet: {error}"), refusal),
     };
     publish(api, cluster, Some(round), (name, text), refusal.as_ref()).await?;
-    memory.failed = Some(step.clone());
+    round_state.failed = Some(step.clone());
     Ok(STABLE_INTERVAL)
 }

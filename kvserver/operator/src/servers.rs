@@ -1,6 +1,8 @@
 //! Queries the servers and requests changes to their cluster.
 
-use crate::plan::Cluster as Seen;
+use crate::api::StepError;
+use crate::plan::Cluster as ClusterState;
+use crate::refusal::StepRefusal;
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
@@ -20,17 +22,6 @@ pub(crate) struct Servers {
     pub(crate) statuses: BTreeMap<Server, NodeStatus>,
 }
 
-/// Why the servers did not execute a request.
-#[derive(Debug, thiserror::Error)]
-pub enum ServerRequestError {
-    /// A temporary error.
-    #[error("{0}")]
-    Transient(String),
-    /// The request cannot be executed right now.
-    #[error("{0}")]
-    Rejected(String),
-}
-
 impl Servers {
     /// Queries all servers at once.
     pub(crate) async fn query(name: &str, addresses: BTreeMap<Server, String>, tls: Tls) -> Servers {
@@ -41,23 +32,23 @@ impl Servers {
             credentials: None,
         };
         let cluster = Cluster::new(addresses.values().cloned().collect(), options);
-        let told = if addresses.is_empty() {
+        let responses = if addresses.is_empty() {
             BTreeMap::new()
         } else {
             cluster.broadcast(&addresses, async |node| node.status(context()).await).await
         };
-        let told = told.into_iter().filter_map(|(server, told)| Some((server, told.ok()?)));
+        let statuses = responses.into_iter().filter_map(|(server, response)| Some((server, response.ok()?)));
         // The address may now belong to another pod.
-        let told = told.filter(|(server, status)| status.server == *server).collect();
-        Servers { cluster, statuses: told }
+        let statuses = statuses.filter(|(server, status)| status.server == *server).collect();
+        Servers { cluster, statuses }
     }
 
     /// Returns the cluster as seen by the most up-to-date servers. A leader is reported only if a majority follows it:
     /// otherwise it could be a partitioned former leader that is unaware of later membership changes.
-    pub(crate) fn cluster_state(&self) -> Option<Seen> {
-        let take_part = self.statuses.values().filter(|status| !status.removed);
-        let latest =
-            take_part.max_by_key(|status| (status.role == Role::Leader, status.term, status.commit_index))?;
+    pub(crate) fn cluster_state(&self) -> Option<ClusterState> {
+        let participants = self.statuses.values().filter(|status| !status.removed);
+        let latest = participants
+            .max_by_key(|status| (status.role == Role::Leader, status.term, status.commit_index))?;
         let members = |votes: bool| -> BTreeSet<Server> {
             let members = latest.members.iter().filter(|member| member.votes == votes);
             members.map(|member| member.server).collect()
@@ -67,17 +58,17 @@ impl Servers {
             let status = self.statuses.get(voter);
             status.is_some_and(|status| status.leader == Some(latest.server) && status.term == latest.term)
         };
-        let followed =
+        let has_majority =
             latest.role == Role::Leader && voters.iter().filter(follows).count() * 2 > voters.len();
-        Some(Seen {
-            leader: followed.then_some(latest.server),
+        Some(ClusterState {
+            leader: has_majority.then_some(latest.server),
             learners: members(false),
             voters,
             changing: latest.changing,
         })
     }
 
-    pub(crate) async fn transfer(&self, to: Server) -> Result<(), ServerRequestError> {
+    pub(crate) async fn transfer(&self, to: Server) -> Result<(), StepError> {
         self.request(async |node| node.transfer(context(), Some(to)).await).await.map(drop)
     }
 
@@ -85,13 +76,13 @@ impl Servers {
         &self,
         server: Server,
         address: String,
-        instead_of: Option<Server>,
-    ) -> Result<(), ServerRequestError> {
-        self.request(async |node| node.join(context(), server, Some(address.clone()), instead_of).await).await
+        replaces: Option<Server>,
+    ) -> Result<(), StepError> {
+        self.request(async |node| node.join(context(), server, Some(address.clone()), replaces).await).await
     }
 
     /// Creates a join token. Tries every server, because one may not have been restarted with the authority's key yet.
-    pub(crate) async fn join_token(&self, lifetime: Duration) -> Result<JoinToken, ServerRequestError> {
+    pub(crate) async fn join_token(&self, lifetime: Duration) -> Result<JoinToken, StepError> {
         self.request(async |node| {
             let token = node.join_token(context(), lifetime.as_secs()).await?;
             Ok(token.map_err(|_| NodeError::NoLeader))
@@ -99,52 +90,52 @@ impl Servers {
         .await
     }
 
-    pub(crate) async fn leave(&self, server: Server) -> Result<(), ServerRequestError> {
+    pub(crate) async fn leave(&self, server: Server) -> Result<(), StepError> {
         self.request(async |node| node.leave(context(), server).await).await
     }
 
-    pub(crate) async fn bootstrap(&self, without: &[Server]) -> Result<(), ServerRequestError> {
-        self.request(async |node| node.bootstrap(context(), without.to_vec()).await).await
+    pub(crate) async fn bootstrap(&self, excluded: &[Server]) -> Result<(), StepError> {
+        self.request(async |node| node.bootstrap(context(), excluded.to_vec()).await).await
     }
 
     /// Asks the cluster for permission to stop a server. A server that is not a member may always be stopped.
-    pub(crate) async fn request_stop_permit(&self, server: Server) -> Result<(), ServerRequestError> {
-        let Some(seen) = self.cluster_state().filter(|seen| seen.leader.is_some()) else { return Ok(()) };
-        if !seen.voters.contains(&server) && !seen.learners.contains(&server) {
+    pub(crate) async fn request_stop_permit(&self, server: Server) -> Result<(), StepError> {
+        let Some(state) = self.cluster_state().filter(|state| state.leader.is_some()) else { return Ok(()) };
+        if !state.voters.contains(&server) && !state.learners.contains(&server) {
             return Ok(());
         }
         match self.cluster.request(async |node| node.may_stop(context(), server).await).await {
             Ok(Ok(None)) => Ok(()),
-            Ok(Ok(Some(why))) => Err(ServerRequestError::Transient(why)),
-            Ok(Err(why @ NodeError::Invalid(_))) => Err(to_request_error(&why)),
+            Ok(Ok(Some(reason))) => Err(StepError::Transient(reason)),
+            Ok(Err(error @ NodeError::Invalid(_))) => Err(to_step_error(&error)),
             // A leader that runs the first release does not support this call.
-            _ if self.all_ready_except(server, &seen) => Ok(()),
-            Ok(Err(why)) => Err(to_request_error(&why)),
-            Err(why) => Err(ServerRequestError::Transient(why.to_string())),
+            _ if self.all_ready_except(server, &state) => Ok(()),
+            Ok(Err(error)) => Err(to_step_error(&error)),
+            Err(error) => Err(StepError::Transient(error.to_string())),
         }
     }
 
-    fn all_ready_except(&self, server: Server, seen: &Seen) -> bool {
-        let mut others = seen.voters.iter().filter(|other| **other != server);
+    fn all_ready_except(&self, server: Server, state: &ClusterState) -> bool {
+        let mut others = state.voters.iter().filter(|other| **other != server);
         others.all(|other| self.statuses.get(other).is_some_and(|status| status.ready))
     }
 
     /// Sends an idempotent request to each server in turn until one executes it.
     async fn request<T>(
         &self,
-        question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
-    ) -> Result<T, ServerRequestError> {
-        match self.cluster.request(question).await {
-            Ok(Ok(done)) => Ok(done),
-            Ok(Err(why)) => Err(to_request_error(&why)),
-            Err(why) => Err(ServerRequestError::Transient(why.to_string())),
+        call: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, StepError> {
+        match self.cluster.request(call).await {
+            Ok(Ok(value)) => Ok(value),
+            Ok(Err(error)) => Err(to_step_error(&error)),
+            Err(error) => Err(StepError::Transient(error.to_string())),
         }
     }
 }
 
-fn to_request_error(why: &NodeError) -> ServerRequestError {
-    match why {
-        NodeError::Invalid(why) => ServerRequestError::Rejected(why.clone()),
-        why => ServerRequestError::Transient(why.to_string()),
+fn to_step_error(error: &NodeError) -> StepError {
+    match error {
+        NodeError::Invalid(error) => StepError::Refused(StepRefusal::general(error.clone())),
+        error => StepError::Transient(error.to_string()),
     }
 }

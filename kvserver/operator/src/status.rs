@@ -4,7 +4,7 @@ use crate::api::{Api, StepError};
 use crate::objects::is_unused;
 use crate::observation::Observation;
 use crate::plan::{Stage, Step};
-use crate::refusal::Refusal;
+use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, StepMessage};
 use crate::resource::{Condition, RaftCluster, SAFE, Status, is_for_lessons};
 use k8s_openapi::api::core::v1::Event;
@@ -19,7 +19,7 @@ pub(crate) async fn publish(
     resource: &mut RaftCluster,
     round: Option<(&Observation, &Step)>,
     (step, message): StepMessage,
-    refusal: Option<&Refusal>,
+    refusal: Option<&StepRefusal>,
 ) -> Result<(), StepError> {
     let old = resource.status.clone().unwrap_or_default();
     let mut status = Status {
@@ -30,9 +30,10 @@ pub(crate) async fn publish(
         message,
         ..old.clone()
     };
-    if let Some((look, step)) = round {
-        let cluster = look.observed.cluster.as_ref();
-        let founded = look.observed.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
+    if let Some((observation, step)) = round {
+        let cluster = observation.observed.cluster.as_ref();
+        let founded =
+            observation.observed.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
         status.phase = match step {
             Step::Stop(_) => "Stopped",
             _ if !founded => "Creating",
@@ -43,7 +44,7 @@ pub(crate) async fn publish(
         status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
         status.leader =
             cluster.and_then(|cluster| cluster.leader).map(|leader| leader.to_string()).unwrap_or_default();
-        status.kept = kept(look);
+        status.kept = kept(observation);
     }
     if status.leader.is_empty() {
         status.leader = NO_STEP.to_owned();
@@ -52,9 +53,9 @@ pub(crate) async fn publish(
     let (reason, refused) =
         refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
     let warning = size_warning(resource.spec.replicas).unwrap_or_default();
-    let writes = if has_leader { "The cluster accepts writes" } else { "There is no leader" };
+    let availability = if has_leader { "The cluster accepts writes" } else { "There is no leader" };
     status.conditions = vec![
-        condition(&old, "Ready", has_leader, "Leader", writes),
+        condition(&old, "Ready", has_leader, "Leader", availability),
         condition(&old, "Refused", refusal.is_some(), reason, refused),
         condition(&old, "Warning", !warning.is_empty(), "EvenSize", &warning),
     ];
@@ -88,9 +89,9 @@ fn size_warning(size: u8) -> Option<String> {
 }
 
 /// Lists the objects that would remain if the resource were deleted now.
-fn kept(look: &Observation) -> Vec<String> {
-    let recorded = |server| look.observed.record.as_ref()?.volumes.get(server);
-    let volumes = look.volumes.iter().map(|(server, claim)| {
+fn kept(observation: &Observation) -> Vec<String> {
+    let recorded = |server| observation.observed.record.as_ref()?.volumes.get(server);
+    let volumes = observation.volumes.iter().map(|(server, claim)| {
         let purpose = if recorded(server) == claim.uid().as_ref() {
             format!("the data of {server}")
         } else {
@@ -98,10 +99,10 @@ fn kept(look: &Observation) -> Vec<String> {
         };
         (claim, purpose)
     });
-    let volumes = volumes.chain(look.backup_volume.iter().map(|claim| (claim, "backups".to_owned())));
+    let volumes = volumes.chain(observation.backup_volume.iter().map(|claim| (claim, "backups".to_owned())));
     let remaining =
         volumes.filter(|(claim, _)| claim.metadata.deletion_timestamp.is_none() && !is_unused(claim));
-    let name = &look.name;
+    let name = &observation.name;
     remaining
         .map(|(claim, purpose)| format!("persistentvolumeclaim/{}: {purpose}", claim.name_any()))
         .chain([
@@ -114,14 +115,15 @@ fn kept(look: &Observation) -> Vec<String> {
 
 fn condition(old: &Status, kind: &str, holds: bool, reason: &str, message: &str) -> Condition {
     let status = if holds { "True" } else { "False" };
-    let before = old.conditions.iter().find(|before| before.kind == kind && before.status == status);
-    let since = before.map_or_else(|| now().to_string(), |before| before.last_transition_time.clone());
+    let previous = old.conditions.iter().find(|previous| previous.kind == kind && previous.status == status);
+    let changed_at =
+        previous.map_or_else(|| now().to_string(), |previous| previous.last_transition_time.clone());
     Condition {
         kind: kind.to_owned(),
         status: status.to_owned(),
         reason: reason.to_owned(),
         message: message.to_owned(),
-        last_transition_time: since,
+        last_transition_time: changed_at,
     }
 }
 
@@ -133,9 +135,9 @@ fn now() -> Timestamp {
 
 async fn emit(api: &Api, resource: &RaftCluster, kind: &str, reason: &str, message: &str) {
     tracing::info!("{}: {message}", resource.name_any());
-    let number = Timestamp::now().as_microsecond();
+    let timestamp = Timestamp::now().as_microsecond();
     let event = json!({
-        "metadata": { "name": format!("{}.{number:x}", resource.name_any()) },
+        "metadata": { "name": format!("{}.{timestamp:x}", resource.name_any()) },
         "involvedObject": resource.object_ref(&()),
         "type": kind,
         "reason": reason,
@@ -147,7 +149,7 @@ async fn emit(api: &Api, resource: &RaftCluster, kind: &str, reason: &str, messa
     });
     let event: Event = serde_json::from_value(event).expect("the JSON matches the Kubernetes schema");
     // Events are informational, so continue if this fails.
-    if let Err(why) = api.create(&event).await {
-        tracing::warn!("{why}");
+    if let Err(error) = api.create(&event).await {
+        tracing::warn!("{error}");
     }
 }

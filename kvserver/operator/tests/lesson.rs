@@ -9,11 +9,11 @@ mod api;
 mod node;
 
 use api::FakeApi;
-use node::{IMAGE, Node};
+use node::{FakeNode, IMAGE};
 use operator::{Api, resource, run};
 use serde_json::json;
 use std::time::{Duration, Instant};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 #[test]
@@ -28,18 +28,18 @@ fn lessons_run_the_unsafe_binary_and_reject_safe_mode() {
     };
     api.lock().create("raftlessons", lesson("kv", "unsafe-no-joint")).expect("the lesson does not exist yet");
     api.lock().create("raftlessons", lesson("other", "safe")).expect("the lesson does not exist yet");
-    let _node = Node::start(api.clone());
+    let _node = FakeNode::start(api.clone());
     let status =
         |name: &str| api.lock().get("raftlessons", name).expect("the lesson exists")["status"].clone();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("sockets");
-    LocalSet::new().block_on(&runtime, async {
+    labrpc::real::run(async {
         spawn_local(run(Api::new(kube::Client::new(api.clone(), "default"), "default".to_owned())));
-        let since = Instant::now();
+        let start = Instant::now();
         while status("kv")["phase"] != "Ready" || status("other")["phase"] != "Stopped" {
-            assert!(since.elapsed() < Duration::from_secs(180), "{:#} {:#}", status("kv"), status("other"));
+            assert!(start.elapsed() < Duration::from_secs(180), "{:#} {:#}", status("kv"), status("other"));
             sleep(Duration::from_millis(50)).await;
         }
-    });
+    })
+    .expect("the runtime starts");
     assert_eq!(status("kv")["mode"], "unsafe-no-joint");
     assert!(status("other")["message"].to_string().contains("create a RaftCluster"), "{:#}", status("other"));
     let pods = api.lock().list("pods");

@@ -45,8 +45,8 @@ impl Objects<'_> {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
         match start {
-            StartMode::Bootstrap(last) => {
-                settings.push(("KVSERVER_CLUSTER_NODES", list(&mut (1..=last.0).map(Server))))
+            StartMode::Bootstrap(last_founder) => {
+                settings.push(("KVSERVER_CLUSTER_NODES", list(&mut (1..=last_founder.0).map(Server))))
             }
             StartMode::Join(replaces) => {
                 if !is_enrolled {
@@ -55,7 +55,7 @@ impl Objects<'_> {
                 let others = members.iter().filter(|member| **member != server);
                 let others: Vec<_> = others.map(|member| self.address(*member)).collect();
                 settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
-                settings.extend(replaces.map(|gone| ("KVSERVER_CLUSTER_REPLACE", gone.to_string())));
+                settings.extend(replaces.map(|replaced| ("KVSERVER_CLUSTER_REPLACE", replaced.to_string())));
             }
         }
         let mut pod =
@@ -67,7 +67,7 @@ impl Objects<'_> {
         spec["hostname"] = server.to_string().into();
         spec["subdomain"] = self.subdomain.clone().into();
         // Avoid placing two servers on the same node or in the same zone.
-        let spread = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"].map(|key| {
+        let constraints = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"].map(|key| {
             json!({
                 "maxSkew": 1,
                 "topologyKey": key,
@@ -75,7 +75,7 @@ impl Objects<'_> {
                 "labelSelector": { "matchLabels": self.labels(None) },
             })
         });
-        spec["topologySpreadConstraints"] = json!(spread);
+        spec["topologySpreadConstraints"] = json!(constraints);
         if mounts_authority {
             let secret = json!({ "secretName": format!("{}-authority", self.name()), "defaultMode": 0o440 });
             push(&mut spec["volumes"], json!({ "name": "authority", "secret": secret }));
@@ -126,12 +126,12 @@ impl Objects<'_> {
 
     /// Returns the pod that takes a backup. Clusters that run the first release do not support backups, so their keys
     /// are exported instead.
-    pub(crate) fn backup_pod(&self, what: &str, servers: &[Server]) -> Pod {
-        let name = self.task_name(what);
+    pub(crate) fn backup_pod(&self, task: &str, servers: &[Server]) -> Pod {
+        let name = self.task_name(task);
         let file = format!("/data/{name}");
         let servers: Vec<_> = servers.iter().map(|server| self.address(*server)).collect();
         let settings = vec![("KV_SERVERS", servers.join(","))];
-        let mut pod = self.pod(name, None, &self.template(), "kv", json!([what, file]), settings);
+        let mut pod = self.pod(name, None, &self.template(), "kv", json!([task, file]), settings);
         pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] = self.backup_volume_name().into();
         pod["metadata"]["labels"][role_key()] = "task".into();
         from_json(pod)
@@ -145,7 +145,7 @@ impl Objects<'_> {
 
     /// Returns the pod that checks the desired image by starting both programs.
     pub(crate) fn image_check_pod(&self) -> Pod {
-        let running = |program| {
+        let pod_running = |program| {
             let mut pod = self.pod(
                 self.image_check_name(),
                 None,
@@ -157,9 +157,9 @@ impl Objects<'_> {
             pod["spec"]["containers"][0]["volumeMounts"] = json!([]);
             pod
         };
-        let mut pod = running("kv");
+        let mut pod = pod_running("kv");
         // The resources of an init container do not add to the pod's.
-        pod["spec"]["initContainers"] = running(program())["spec"]["containers"].take();
+        pod["spec"]["initContainers"] = pod_running(program())["spec"]["containers"].take();
         pod["spec"]["volumes"] = json!([]);
         pod["metadata"]["labels"][role_key()] = "task".into();
         from_json(pod)
@@ -167,19 +167,19 @@ impl Objects<'_> {
 
     /// Returns the name of the recovery pod for a server's volume. The name includes the last assigned ID, so it is
     /// unique to each recovery.
-    pub(crate) fn recovery_name(&self, server: Server, given: Server) -> String {
-        format!("{}-recover-{server}-{given}", self.name())
+    pub(crate) fn recovery_name(&self, server: Server, last_id: Server) -> String {
+        format!("{}-recover-{server}-{last_id}", self.name())
     }
 
     /// Returns the pod that creates a new cluster from a server's volume.
-    pub(crate) fn recovery_pod(&self, server: Server, given: Server, template: &Template) -> Pod {
+    pub(crate) fn recovery_pod(&self, server: Server, last_id: Server, template: &Template) -> Pod {
         let settings = vec![
             ("KVSERVER_ID", server.to_string()),
             ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
             ("KVSERVER_CLUSTER_NODES", format!("{server}={}", self.address(server))),
         ];
         let mut pod = self.pod(
-            self.recovery_name(server, given),
+            self.recovery_name(server, last_id),
             Some(server),
             template,
             program(),
@@ -209,8 +209,9 @@ impl Objects<'_> {
         let mut files = files.map(|(key, path)| json!({ "key": key, "path": path })).to_vec();
         files.extend(server.into_iter().filter(|server| !self.enrolled.contains(server)).flat_map(
             |server| {
-                [".pem", "-key.pem"]
-                    .map(|end| json!({ "key": format!("{server}{end}"), "path": format!("server{end}") }))
+                [".pem", "-key.pem"].map(
+                    |suffix| json!({ "key": format!("{server}{suffix}"), "path": format!("server{suffix}") }),
+                )
             },
         ));
         json!({

@@ -8,17 +8,17 @@ use crate::plan::{
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 
-/// Returns the next step from the `seen` state to the `wanted` one.
-pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
-    if wanted.size == 0 {
+/// Returns the next step from the `observed` state to the `desired` one.
+pub fn plan(observed: &Observed, desired: &Desired) -> Step {
+    if desired.size == 0 {
         return Step::Stop(Problem::NoServers);
     }
-    let Some(record) = &seen.record else {
-        return if seen.volumes.is_empty() {
+    let Some(record) = &observed.record else {
+        return if observed.volumes.is_empty() {
             Step::Write(Record {
-                founders: Server(wanted.size),
+                founders: Server(desired.size),
                 stage: Stage::Volumes,
-                given: Server(wanted.size),
+                last_id: Server(desired.size),
                 volumes: BTreeMap::new(),
                 templates: BTreeMap::new(),
                 newcomer: None,
@@ -28,8 +28,9 @@ pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
             Step::Stop(Problem::NoRecord)
         };
     };
-    let none = Cluster::default();
-    let now = Situation { seen, wanted, record, cluster: seen.cluster.as_ref().unwrap_or(&none) };
+    let no_cluster = Cluster::default();
+    let situation =
+        Situation { observed, desired, record, cluster: observed.cluster.as_ref().unwrap_or(&no_cluster) };
     let steps = [
         Situation::adopt_templates,
         Situation::create_volumes,
@@ -46,7 +47,7 @@ pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
         Situation::await_clean_up,
         Situation::roll_out,
     ];
-    steps.iter().find_map(|step| step(&now)).unwrap_or(Step::Done)
+    steps.iter().find_map(|step| step(&situation)).unwrap_or(Step::Done)
 }
 
 impl Situation<'_> {
@@ -67,7 +68,7 @@ impl Situation<'_> {
 
     /// Creates and records the volume of a server that has never run.
     fn provide_volume(&self, server: Server) -> Option<Step> {
-        Some(match self.seen.volumes.get(&server) {
+        Some(match self.observed.volumes.get(&server) {
             None => Step::CreateVolume(server),
             Some(volume) if volume.terminating => {
                 self.stop(server).unwrap_or(Step::Wait(WaitReason::Volume(server)))
@@ -80,10 +81,10 @@ impl Situation<'_> {
 
     /// Deletes a pod that has failed permanently, so that it can be replaced.
     fn replace_dead_pods(&self) -> Option<Step> {
-        let mut pods = self.seen.pods.iter().filter(|(_, pod)| !pod.terminating);
-        let (dead, _) =
+        let mut pods = self.observed.pods.iter().filter(|(_, pod)| !pod.terminating);
+        let (dead_server, _) =
             pods.find(|(server, pod)| pod.finished || !pod.running && self.needs_restart(**server))?;
-        Some(Step::DeletePod(*dead))
+        Some(Step::DeletePod(*dead_server))
     }
 
     /// Creates a new cluster from one volume, once per user request.
@@ -91,7 +92,7 @@ impl Situation<'_> {
         let Some(Recovery { server, done }) = self.record.recovery else {
             // The recovery runs the server's image, so `repair` must first replace an unusable one.
             let server =
-                self.wanted.recover.filter(|server| self.failure(*server) != Some(Failure::Image))?;
+                self.desired.recover.filter(|server| self.failure(*server) != Some(Failure::Image))?;
             let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
             return Some(if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
                 self.write(|record| record.recovery = Some(Recovery { server, done: false }))
@@ -100,10 +101,10 @@ impl Situation<'_> {
             });
         };
         if done {
-            let is_over = self.wanted.recover != Some(server);
-            return is_over.then(|| self.write(|record| record.recovery = None));
+            let is_withdrawn = self.desired.recover != Some(server);
+            return is_withdrawn.then(|| self.write(|record| record.recovery = None));
         }
-        if self.seen.recovered {
+        if self.observed.recovered {
             // The other volumes contain the previous cluster's data. They are kept but no longer belong to any server.
             return Some(self.write(|record| {
                 record.volumes.retain(|other, _| *other == server);
@@ -111,7 +112,7 @@ impl Situation<'_> {
                 (record.newcomer, record.recovery) = (None, Some(Recovery { server, done: true }));
             }));
         }
-        self.seen.pods.keys().find_map(|other| self.stop(*other)).or(Some(Step::Recover(server)))
+        self.observed.pods.keys().find_map(|other| self.stop(*other)).or(Some(Step::Recover(server)))
     }
 
     /// Abandons the new server if it is no longer needed or cannot join.
@@ -120,9 +121,9 @@ impl Situation<'_> {
         self.cluster.leader.filter(|_| !self.cluster.changing && !self.is_member(server))?;
         let is_unusable = self.record.volumes.contains_key(&server)
             && self.volume(server).is_none_or(|volume| volume.terminating || volume.outdated);
-        let voters =
-            self.cluster.voters.len() - usize::from(replaces.is_some_and(|gone| self.is_member(gone)));
-        if !is_unusable && voters < usize::from(self.wanted.size) {
+        let voters = self.cluster.voters.len()
+            - usize::from(replaces.is_some_and(|replaced| self.is_member(replaced)));
+        if !is_unusable && voters < usize::from(self.desired.size) {
             return None;
         }
         // While the server is running, the cluster may still add it.
@@ -137,7 +138,7 @@ impl Situation<'_> {
             belongs
                 && self.has_volume(*server)
                 && self.pod(*server).is_none()
-                && !self.seen.refused.contains(server)
+                && !self.observed.refused.contains(server)
         })?;
         let start = if server <= self.record.founders {
             StartMode::Bootstrap(self.record.founders)
@@ -153,13 +154,15 @@ impl Situation<'_> {
             return (self.record.stage == Stage::Servers)
                 .then(|| self.write(|record| record.stage = Stage::Founded));
         }
-        let (voters, lost) = (self.voters(), self.lost_voters());
+        let voters = self.voters();
+        let lost = self.lost_voters();
         if !lost.is_empty() && lost.len() * 2 >= voters.len() {
-            let left = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
-            return Some(Step::Stop(Problem::MajorityLost(left)));
+            let survivors = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
+            return Some(Step::Stop(Problem::MajorityLost(survivors)));
         }
-        if let Some(starts) = voters.iter().find(|voter| !lost.contains(voter) && !self.is_running(**voter)) {
-            return Some(Step::Wait(WaitReason::Starting(*starts)));
+        if let Some(starting) = voters.iter().find(|voter| !lost.contains(voter) && !self.is_running(**voter))
+        {
+            return Some(Step::Wait(WaitReason::Starting(*starting)));
         }
         Some(if self.record.stage == Stage::Servers && !lost.is_empty() {
             Step::Bootstrap(lost)
@@ -188,35 +191,36 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Starting(server)));
         }
         // The server being replaced may still be the leader as long as it has its volume.
-        replaces.and_then(|gone| self.hand_over(gone)).or(Some(Step::Join(server, replaces)))
+        replaces.and_then(|replaced| self.hand_over(replaced)).or(Some(Step::Join(server, replaces)))
     }
 
     fn replace_lost(&self) -> Option<Step> {
         let lost = *self.lost_voters().first()?;
-        if self.cluster.voters.len() > usize::from(self.wanted.size) {
+        if self.cluster.voters.len() > usize::from(self.desired.size) {
             return Some(self.remove(lost));
         }
         Some(self.hand_over(lost).unwrap_or_else(|| self.reserve_newcomer(Some(lost))))
     }
 
     fn resize(&self) -> Option<Step> {
-        let (size, wanted) = (self.cluster.voters.len(), usize::from(self.wanted.size));
-        if size < wanted {
+        let size = self.cluster.voters.len();
+        let desired_size = usize::from(self.desired.size);
+        if size < desired_size {
             return Some(self.reserve_newcomer(None));
         }
         // Unhealthy servers are removed first, then the newest ones.
-        let works = |server: Server| self.pod(server).is_some_and(|pod| pod.ready);
-        let leaves =
-            self.cluster.voters.iter().copied().min_by_key(|server| (works(*server), 255 - server.0));
-        leaves.filter(|_| size > wanted).map(|server| self.remove(server))
+        let is_healthy = |server: Server| self.pod(server).is_some_and(|pod| pod.ready);
+        let victim =
+            self.cluster.voters.iter().copied().min_by_key(|server| (is_healthy(*server), 255 - server.0));
+        victim.filter(|_| size > desired_size).map(|server| self.remove(server))
     }
 
     fn reserve_newcomer(&self, replaces: Option<Server>) -> Step {
-        let Some(server) = self.record.given.0.checked_add(1).map(Server) else {
+        let Some(server) = self.record.last_id.0.checked_add(1).map(Server) else {
             return Step::Stop(Problem::NoIds);
         };
         self.write(|record| {
-            record.given = server;
+            record.last_id = server;
             record.newcomer = Some(Newcomer { server, replaces });
         })
     }
@@ -232,9 +236,9 @@ impl Situation<'_> {
 
     /// Stops servers that have left the cluster, and then deletes their volumes.
     fn clean_up(&self) -> Option<Step> {
-        let gone = |server: &Server| self.has_left(*server);
+        let has_left = |server: &Server| self.has_left(*server);
         if let Some((server, _)) =
-            self.seen.pods.iter().find(|(server, pod)| gone(server) && !pod.terminating)
+            self.observed.pods.iter().find(|(server, pod)| has_left(server) && !pod.terminating)
         {
             return Some(Step::DeletePod(*server));
         }
@@ -242,23 +246,25 @@ impl Situation<'_> {
         let is_stray = |(server, volume): &(&Server, &Volume)| {
             volume.unused
                 && !volume.terminating
-                && **server <= self.record.given
-                && gone(server)
+                && **server <= self.record.last_id
+                && has_left(server)
                 && self.volume(**server).is_none()
         };
-        if let Some((server, _)) = self.seen.volumes.iter().find(is_stray) {
+        if let Some((server, _)) = self.observed.volumes.iter().find(is_stray) {
             return Some(Step::DeleteVolume(*server));
         }
-        let left = self.record.volumes.keys().copied().filter(gone);
-        left.filter(|server| self.pod(*server).is_none()).find_map(|server| match self.volume(server) {
-            Some(volume) if volume.terminating => None,
-            Some(_) => Some(Step::DeleteVolume(server)),
-            None => Some(self.write(|record| drop(record.volumes.remove(&server)))),
+        let former_members = self.record.volumes.keys().copied().filter(has_left);
+        former_members.filter(|server| self.pod(*server).is_none()).find_map(|server| {
+            match self.volume(server) {
+                Some(volume) if volume.terminating => None,
+                Some(_) => Some(Step::DeleteVolume(server)),
+                None => Some(self.write(|record| drop(record.volumes.remove(&server)))),
+            }
         })
     }
 
     fn await_clean_up(&self) -> Option<Step> {
-        if let Some(server) = self.seen.pods.keys().find(|server| self.has_left(**server)) {
+        if let Some(server) = self.observed.pods.keys().find(|server| self.has_left(**server)) {
             return Some(Step::Wait(WaitReason::Pod(*server)));
         }
         let volume = self.record.volumes.keys().find(|server| self.has_left(**server))?;

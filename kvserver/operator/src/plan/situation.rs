@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 /// The state of a cluster that has a record.
 pub(super) struct Situation<'a> {
-    pub(super) seen: &'a Observed,
-    pub(super) wanted: &'a Desired,
+    pub(super) observed: &'a Observed,
+    pub(super) desired: &'a Desired,
     pub(super) record: &'a Record,
     pub(super) cluster: &'a Cluster,
 }
@@ -26,20 +26,24 @@ impl Situation<'_> {
 
     /// Returns what a server runs. A new server gets a template that is known to work, if there is one.
     pub(super) fn template(&self, server: Server) -> &Template {
-        let known =
+        let known_template =
             |server: Server| self.record.templates.get(&server).or_else(|| Some(&self.pod(server)?.template));
-        let wanted = &self.wanted.template;
-        known(server)
+        let desired = &self.desired.template;
+        known_template(server)
             .or_else(|| {
-                self.seen.pods.values().any(|pod| pod.ready && pod.template == *wanted).then_some(wanted)
+                self.observed
+                    .pods
+                    .values()
+                    .any(|pod| pod.ready && pod.template == *desired)
+                    .then_some(desired)
             })
             .or_else(|| Some(&self.pod(self.cluster.leader?)?.template))
-            .or_else(|| self.record.volumes.keys().find_map(|other| known(*other)))
-            .unwrap_or(wanted)
+            .or_else(|| self.record.volumes.keys().find_map(|other| known_template(*other)))
+            .unwrap_or(desired)
     }
 
     pub(super) fn pod(&self, server: Server) -> Option<&Pod> {
-        self.seen.pods.get(&server)
+        self.observed.pods.get(&server)
     }
 
     pub(super) fn is_running(&self, server: Server) -> bool {
@@ -58,7 +62,10 @@ impl Situation<'_> {
 
     /// Returns a server's volume. A different volume with the same name does not count.
     pub(super) fn volume(&self, server: Server) -> Option<&Volume> {
-        self.seen.volumes.get(&server).filter(|volume| self.record.volumes.get(&server) == Some(&volume.uid))
+        self.observed
+            .volumes
+            .get(&server)
+            .filter(|volume| self.record.volumes.get(&server) == Some(&volume.uid))
     }
 
     /// Returns whether a server's volume exists and is not being deleted.
@@ -90,10 +97,11 @@ impl Situation<'_> {
     /// Transfers leadership if this server is the leader and another one can take over.
     pub(super) fn hand_over(&self, from: Server) -> Option<Step> {
         self.cluster.leader.filter(|leader| *leader == from)?;
-        let is_fit = |server: &Server| *server != from && self.has_volume(*server) && self.is_ready(*server);
+        let is_eligible =
+            |server: &Server| *server != from && self.has_volume(*server) && self.is_ready(*server);
         // Prefer a server that is already up to date, so that leadership is not transferred again.
-        let others = self.cluster.voters.iter().copied().filter(is_fit);
-        let to = others.min_by_key(|server| (*self.template(*server) != self.wanted.template, *server))?;
+        let others = self.cluster.voters.iter().copied().filter(is_eligible);
+        let to = others.min_by_key(|server| (*self.template(*server) != self.desired.template, *server))?;
         Some(Step::Transfer { from, to })
     }
 }

@@ -34,7 +34,8 @@ pub struct Record {
     /// The stage of the cluster's creation.
     pub stage: Stage,
     /// The last server ID that was assigned.
-    pub given: Server,
+    #[serde(rename = "given")]
+    pub last_id: Server,
     /// The UID of each server's volume.
     pub volumes: BTreeMap<Server, String>,
     /// What each server that has a volume runs. Version 0.1 did not record this.

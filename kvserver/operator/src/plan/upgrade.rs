@@ -16,7 +16,7 @@ impl Situation<'_> {
     pub(super) fn failure(&self, server: Server) -> Option<Failure> {
         match self.pod(server) {
             Some(pod) => pod.failure,
-            None => self.seen.refused.contains(&server).then_some(Failure::Placement),
+            None => self.observed.refused.contains(&server).then_some(Failure::Placement),
         }
     }
 
@@ -29,26 +29,27 @@ impl Situation<'_> {
     /// too few servers can run to elect a leader, or the server is about to join.
     pub(super) fn repair(&self) -> Option<Step> {
         let servers = || self.record.volumes.keys().copied().filter(|server| self.has_volume(*server));
-        let can_run =
+        let runnable =
             servers().filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server)).count();
         let size = Some(self.voters().len()).filter(|size| *size > 0).unwrap_or(self.record.volumes.len());
         // The first election needs all initial members.
         let is_down =
-            self.cluster.leader.is_none() && (can_run * 2 <= size || self.record.stage == Stage::Servers);
+            self.cluster.leader.is_none() && (runnable * 2 <= size || self.record.stage == Stage::Servers);
         servers().filter(|server| is_down || self.is_newcomer(*server)).find_map(|server| {
-            let (old, mut new) = (self.template(server), self.wanted.template.clone());
+            let old = self.template(server);
+            let mut new = self.desired.template.clone();
             if self.failure(server)? == Failure::Placement {
                 new.image.clone_from(&old.image);
             }
             let has_change = |other: &Server| {
-                let its = self.template(*other);
-                its.image == new.image && old.image != new.image
-                    || its.settings == new.settings && old.settings != new.settings
+                let template = self.template(*other);
+                template.image == new.image && old.image != new.image
+                    || template.settings == new.settings && old.settings != new.settings
             };
             // If other servers already have the change, it must have worked for one of them.
-            let mut earlier = servers().filter(has_change).peekable();
-            let may_work = earlier.peek().is_none()
-                || earlier.any(|other| self.is_running(other) && !self.needs_restart(other));
+            let mut changed_servers = servers().filter(has_change).peekable();
+            let may_work = changed_servers.peek().is_none()
+                || changed_servers.any(|other| self.is_running(other) && !self.needs_restart(other));
             (new != *old && may_work).then(|| self.assign(server, new.clone()))
         })
     }
@@ -58,7 +59,7 @@ impl Situation<'_> {
         if let Some(stopping) = voters().find(|server| self.pod(*server).is_some_and(|pod| pod.terminating)) {
             return Some(Step::Wait(WaitReason::Pod(stopping)));
         }
-        let is_assigned = |server: Server| *self.template(server) == self.wanted.template;
+        let is_assigned = |server: Server| *self.template(server) == self.desired.template;
         if let Some(next) = voters().find(|server| is_assigned(*server) && self.needs_restart(*server)) {
             return Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)));
         }
@@ -75,20 +76,20 @@ impl Situation<'_> {
             let is_leader = Some(*server) == self.cluster.leader;
             (!self.needs_restart(*server), self.is_running(*server), self.is_ready(*server), is_leader)
         })?;
-        Some(self.assign(next, self.wanted.template.clone()))
+        Some(self.assign(next, self.desired.template.clone()))
     }
 
     /// Records a server's new template. Before the first server gets an image, checks it and takes a backup.
     fn assign(&self, server: Server, template: Template) -> Step {
-        if self.record.templates.values().all(|known| known.image != template.image) {
-            match self.seen.image_check {
+        if self.record.templates.values().all(|recorded| recorded.image != template.image) {
+            match self.observed.image_check {
                 Task::None => return Step::CheckImage,
                 Task::Running => return Step::Wait(WaitReason::ImageCheck),
                 Task::Failed => return Step::Stop(Problem::ImageUnusable),
                 Task::Complete => {}
             }
-            match self.seen.backup {
-                _ if !self.wanted.backup || self.cluster.leader.is_none() => {}
+            match self.observed.backup {
+                _ if !self.desired.backup || self.cluster.leader.is_none() => {}
                 Task::None => return Step::Backup,
                 Task::Running => return Step::Wait(WaitReason::Backup),
                 Task::Failed => return Step::Stop(Problem::BackupFailed),

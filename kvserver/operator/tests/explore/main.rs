@@ -13,7 +13,7 @@ use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Spec, StepBasis, World};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Operator {
     Idle,
-    Looked(Box<(World, Observed)>),
+    Observed(Box<(World, Observed)>),
     Decided(Box<(StepBasis, Step)>),
 }
 
@@ -21,17 +21,20 @@ type State = (World, [Operator; 2]);
 
 /// Returns all successors of a state. A single operator queries the servers some time after it queries Kubernetes; with
 /// two operators, each reads everything at once.
-fn successors((world, operators): &State, together: usize) -> Vec<State> {
-    let moves = world.events().into_iter().chain(world.disruptions());
-    let mut next: Vec<State> = moves.map(|world| (world, operators.clone())).collect();
-    for (place, operator) in operators.iter().enumerate().take(together) {
-        let (mut world, mut operators) = (world.clone(), operators.clone());
-        operators[place] = match operator {
-            Operator::Idle if together == 1 => Operator::Looked(Box::new((world.visible(), world.observe()))),
+fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
+    let worlds = world.events().into_iter().chain(world.disruptions());
+    let mut next: Vec<State> = worlds.map(|world| (world, operators.clone())).collect();
+    for (index, operator) in operators.iter().enumerate().take(operator_count) {
+        let mut world = world.clone();
+        let mut operators = operators.clone();
+        operators[index] = match operator {
+            Operator::Idle if operator_count == 1 => {
+                Operator::Observed(Box::new((world.visible(), world.observe())))
+            }
             Operator::Idle => decide(&world, &world, world.observe()),
-            Operator::Looked(looked) => decide(&looked.0, &world, looked.1.clone()),
-            Operator::Decided(decided) => {
-                world.act(&decided.1, &decided.0);
+            Operator::Observed(observation) => decide(&observation.0, &world, observation.1.clone()),
+            Operator::Decided(decision) => {
+                world.act(&decision.1, &decision.0);
                 Operator::Idle
             }
         };
@@ -41,36 +44,39 @@ fn successors((world, operators): &State, together: usize) -> Vec<State> {
     next
 }
 
-fn decide(before: &World, now: &World, seen: Observed) -> Operator {
-    let step = plan(&Observed { cluster: now.query_servers(), ..seen }, &before.wanted());
+fn decide(observed_world: &World, current_world: &World, observed: Observed) -> Operator {
+    let step =
+        plan(&Observed { cluster: current_world.query_servers(), ..observed }, &observed_world.desired());
     if matches!(step, Step::Wait(_) | Step::Done | Step::Stop(_)) {
         Operator::Idle
     } else {
-        Operator::Decided(Box::new((before.step_basis(&step), step)))
+        Operator::Decided(Box::new((observed_world.step_basis(&step), step)))
     }
 }
 
 /// Explores all states, starting from cluster creation. Prints the number of states.
-fn explore(size: u8, together: usize, future: Disruptions) {
-    let first = (World::new(Spec::new(size, 0), future, together), [Operator::Idle, Operator::Idle]);
-    let (mut found, mut open) = (HashSet::from([first.clone()]), vec![first]);
+fn explore(size: u8, operator_count: usize, disruptions: Disruptions) {
+    let initial =
+        (World::new(Spec::new(size, 0), disruptions, operator_count), [Operator::Idle, Operator::Idle]);
+    let mut visited = HashSet::from([initial.clone()]);
+    let mut frontier = vec![initial];
     let mut settled: HashSet<World> = HashSet::new();
-    while let Some(state) = open.pop() {
-        let way = state.0.settle(&|world| settled.contains(world));
-        settled.extend(way);
-        for next in successors(&state, together) {
-            if found.insert(next.clone()) {
-                open.push(next);
+    while let Some(state) = frontier.pop() {
+        let path = state.0.settle(&|world| settled.contains(world));
+        settled.extend(path);
+        for next in successors(&state, operator_count) {
+            if visited.insert(next.clone()) {
+                frontier.push(next);
             }
         }
     }
-    println!("{size} servers, {together} operators: {} states", found.len());
+    println!("{size} servers, {operator_count} operators: {} states", visited.len());
 }
 
 /// Runs the exploration with one operator and then with two.
-fn explore_all(size: u8, future: &Disruptions) {
-    for together in [1, 2] {
-        explore(size, together, future.clone());
+fn explore_all(size: u8, disruptions: &Disruptions) {
+    for operator_count in [1, 2] {
+        explore(size, operator_count, disruptions.clone());
     }
 }
 

@@ -55,7 +55,7 @@ enum Object {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct ModelVolume {
     disk: u8,
-    ends: bool,
+    terminating: bool,
     /// Whether it has no storage, because its class does not exist.
     is_pending: bool,
     unused: bool,
@@ -67,8 +67,8 @@ pub(crate) struct ModelPod {
     start: StartMode,
     /// The disk that the pod's server started with.
     disk: Option<u8>,
-    ends: bool,
-    born: u8,
+    terminating: bool,
+    incarnation: u8,
 }
 
 /// The failures and user requests that may still occur.
@@ -91,9 +91,9 @@ pub(crate) struct Disruptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct World {
     spec: Spec,
-    future: Disruptions,
+    disruptions: Disruptions,
     /// The object that Kubernetes currently refuses.
-    refusing: Option<Object>,
+    refused_object: Option<Object>,
     /// The servers whose pods the operators remember as refused.
     refused: BTreeSet<Server>,
     record: Option<Record>,
@@ -113,7 +113,7 @@ pub(crate) struct World {
     started: BTreeSet<u8>,
     /// The images that have been checked, and those before which a backup was taken.
     checked: BTreeSet<u8>,
-    saved: BTreeSet<u8>,
+    backed_up: BTreeSet<u8>,
     /// The server that a user has selected for recovery after a majority was lost, and whether the new cluster has been
     /// created.
     recover: Option<(Server, bool)>,
@@ -127,48 +127,47 @@ pub(crate) struct StepBasis {
     volume: Option<ModelVolume>,
     /// The pod affected by the step, and the number of pods and volumes created for its server.
     pod: Option<ModelPod>,
-    made: Option<(u8, u8)>,
+    created: Option<(u8, u8)>,
 }
 
 impl World {
     /// Returns the state that is relevant to this step.
     pub(crate) fn step_basis(&self, step: &Step) -> StepBasis {
-        let mut glimpse = StepBasis::default();
+        let mut basis = StepBasis::default();
         match step {
-            Step::Write(_) | Step::Join(..) | Step::CreatePod(..) => glimpse.record = self.record.clone(),
+            Step::Write(_) | Step::Join(..) | Step::CreatePod(..) => basis.record = self.record.clone(),
             Step::CreateVolume(_) => {
-                (glimpse.record, glimpse.spec.lacks_class) = (self.record.clone(), self.spec.lacks_class);
+                (basis.record, basis.spec.lacks_class) = (self.record.clone(), self.spec.lacks_class);
             }
-            Step::Backup | Step::CheckImage => glimpse.spec.image = self.spec.image,
+            Step::Backup | Step::CheckImage => basis.spec.image = self.spec.image,
             Step::DeletePod(server) | Step::Interrupt(server) | Step::DeleteVolume(server) => {
                 if let Step::DeleteVolume(_) = step {
-                    (glimpse.record, glimpse.volume) =
-                        (self.record.clone(), self.volumes.get(server).copied());
+                    (basis.record, basis.volume) = (self.record.clone(), self.volumes.get(server).copied());
                 }
-                (glimpse.pod, glimpse.made) =
+                (basis.pod, basis.created) =
                     (self.pods.get(server).copied(), self.created.get(server).copied());
             }
             _ => {}
         }
-        glimpse
+        basis
     }
 
     /// Returns the state without the parts that no operator can observe.
     pub(crate) fn visible(&self) -> World {
         World {
-            future: Disruptions::default(),
+            disruptions: Disruptions::default(),
             known_disks: BTreeMap::new(),
             voters: BTreeSet::new(),
             learner: None,
             leader: None,
-            refusing: None,
+            refused_object: None,
             started: BTreeSet::new(),
             ..self.clone()
         }
     }
 
-    pub(crate) fn new(spec: Spec, future: Disruptions, operators: usize) -> World {
-        World { spec, future, may_lack_volumes: operators > 1, ..World::default() }
+    pub(crate) fn new(spec: Spec, disruptions: Disruptions, operators: usize) -> World {
+        World { spec, disruptions, may_lack_volumes: operators > 1, ..World::default() }
     }
 
     /// Returns whether the counters are still low enough that exploring further can lead to new states.
@@ -179,11 +178,11 @@ impl World {
     /// Returns whether a server is running with the disk that the others have recorded for it.
     fn is_healthy(&self, server: Server) -> bool {
         let disk = self.pods.get(&server).and_then(|pod| pod.disk);
-        disk.is_some() && self.known_disks.get(&server).is_none_or(|met| disk == Some(*met))
+        disk.is_some() && self.known_disks.get(&server).is_none_or(|known_disk| disk == Some(*known_disk))
     }
 
-    fn is_majority(&self, voters: &BTreeSet<Server>, without: Option<Server>) -> bool {
-        voters.iter().filter(|voter| Some(**voter) != without && self.is_healthy(**voter)).count() * 2
+    fn is_majority(&self, voters: &BTreeSet<Server>, excluded: Option<Server>) -> bool {
+        voters.iter().filter(|voter| Some(**voter) != excluded && self.is_healthy(**voter)).count() * 2
             > voters.len()
     }
 
@@ -193,15 +192,15 @@ impl World {
             self.leader.is_some() && self.voters.contains(&server) && self.is_healthy(server)
         };
         let pod = |(server, pod): (&Server, &ModelPod)| {
-            let seen = Pod {
+            let observed = Pod {
                 template: template(pod.image, false),
                 failure: failure(pod.image),
                 running: pod.disk.is_some(),
                 ready: is_ready(*server),
-                terminating: pod.ends,
+                terminating: pod.terminating,
                 finished: false,
             };
-            (*server, seen)
+            (*server, observed)
         };
         let volume = |(server, volume): (&Server, &ModelVolume)| {
             let outdated = volume.is_pending && !self.spec.lacks_class;
@@ -209,7 +208,7 @@ impl World {
                 *server,
                 Volume {
                     uid: volume.disk.to_string(),
-                    terminating: volume.ends,
+                    terminating: volume.terminating,
                     outdated,
                     unused: volume.unused,
                 },
@@ -226,15 +225,15 @@ impl World {
                 MISSING_IMAGE => Task::Failed,
                 _ => Task::Complete,
             },
-            backup: if self.saved.contains(&self.spec.image) { Task::Complete } else { Task::None },
+            backup: if self.backed_up.contains(&self.spec.image) { Task::Complete } else { Task::None },
             recovered: self.recover.is_some_and(|(_, done)| done),
         }
     }
 
     /// Returns what the servers report.
     pub(crate) fn query_servers(&self) -> Option<Cluster> {
-        let knows = |server: &Server| self.is_healthy(*server);
-        (!self.voters.is_empty() && self.pods.keys().any(knows)).then(|| Cluster {
+        let is_healthy = |server: &Server| self.is_healthy(*server);
+        (!self.voters.is_empty() && self.pods.keys().any(is_healthy)).then(|| Cluster {
             leader: self.leader,
             voters: self.voters.clone(),
             learners: self.learner.iter().map(|newcomer| newcomer.server).collect(),
@@ -242,7 +241,7 @@ impl World {
         })
     }
 
-    pub(crate) fn wanted(&self) -> Desired {
+    pub(crate) fn desired(&self) -> Desired {
         let template = template(self.spec.image, self.spec.is_oversized);
         Desired {
             size: self.spec.size,
@@ -253,71 +252,71 @@ impl World {
     }
 
     /// Returns whether a pod and a volume are unchanged, based on their versions as in Kubernetes.
-    fn is_unchanged(&self, server: Server, before: &StepBasis) -> bool {
-        self.pods.get(&server).copied() == before.pod && self.created.get(&server).copied() == before.made
+    fn is_unchanged(&self, server: Server, basis: &StepBasis) -> bool {
+        self.pods.get(&server).copied() == basis.pod && self.created.get(&server).copied() == basis.created
     }
 
-    /// Executes the step that the operator decided on when it observed `before`.
+    /// Executes the step that the operator decided on when it observed `basis`.
     ///
     /// # Panics
     /// Panics if the step loses data.
-    pub(crate) fn act(&mut self, step: &Step, before: &StepBasis) {
-        let made = |world: &World, server| world.created.get(&server).copied().unwrap_or_default();
+    pub(crate) fn act(&mut self, step: &Step, basis: &StepBasis) {
+        let created_counts = |world: &World, server| world.created.get(&server).copied().unwrap_or_default();
         match step {
-            Step::CreateVolume(server) if self.refusing == Some(Object::Volume(*server)) => {}
-            Step::Backup | Step::CheckImage if self.refusing == Some(Object::Task) => {}
-            Step::Write(record) if self.record == before.record => {
+            Step::CreateVolume(server) if self.refused_object == Some(Object::Volume(*server)) => {}
+            Step::Backup | Step::CheckImage if self.refused_object == Some(Object::Task) => {}
+            Step::Write(record) if self.record == basis.record => {
                 self.record = Some(record.clone());
                 self.refused.clear();
             }
             Step::CreateVolume(server)
-                if !self.volumes.contains_key(server) && self.record == before.record =>
+                if !self.volumes.contains_key(server) && self.record == basis.record =>
             {
-                let (disks, pods) = made(self, *server);
+                let (disks, pods) = created_counts(self, *server);
                 self.created.insert(*server, (disks + 1, pods));
                 self.volumes.insert(
                     *server,
                     ModelVolume {
                         disk: disks + 1,
-                        ends: false,
-                        is_pending: before.spec.lacks_class,
+                        terminating: false,
+                        is_pending: basis.spec.lacks_class,
                         unused: true,
                     },
                 );
             }
             Step::CreatePod(server, start)
-                if !self.pods.contains_key(server) && self.record == before.record =>
+                if !self.pods.contains_key(server) && self.record == basis.record =>
             {
                 self.create_pod(*server, *start);
             }
-            Step::DeletePod(server) if self.is_unchanged(*server, before) => {
+            Step::DeletePod(server) if self.is_unchanged(*server, basis) => {
                 let member =
                     self.voters.contains(server) && self.leader.is_some() && self.is_healthy(*server);
                 if (!member || self.learner.is_none() && self.is_majority(&self.voters, Some(*server)))
                     && let Some(pod) = self.pods.get_mut(server)
                 {
-                    pod.ends = true;
+                    pod.terminating = true;
                 }
             }
-            Step::Interrupt(server) if self.is_unchanged(*server, before) => {
-                self.pods.entry(*server).and_modify(|pod| pod.ends = true);
+            Step::Interrupt(server) if self.is_unchanged(*server, basis) => {
+                self.pods.entry(*server).and_modify(|pod| pod.terminating = true);
             }
             Step::DeleteVolume(server)
-                if self.is_unchanged(*server, before)
-                    && self.volumes.get(server) == before.volume.as_ref()
-                    && self.record == before.record =>
+                if self.is_unchanged(*server, basis)
+                    && self.volumes.get(server) == basis.volume.as_ref()
+                    && self.record == basis.record =>
             {
                 let learner = self.learner.is_some_and(|newcomer| newcomer.server == *server);
                 assert!(!self.voters.contains(server) && !learner, "deleted the volume of member {server}");
                 if let Some(volume) = self.volumes.get_mut(server) {
-                    volume.ends = true;
+                    volume.terminating = true;
                 }
             }
             Step::Transfer { from, to } if self.leader == Some(*from) && self.is_healthy(*to) => {
                 self.leader = Some(*to).filter(|to| self.voters.contains(to)).or(self.leader);
             }
             Step::Join(server, replaces)
-                if self.leader.is_some() && self.learner.is_none() && self.record == before.record =>
+                if self.leader.is_some() && self.learner.is_none() && self.record == basis.record =>
             {
                 if let Some(disk) = self.pods.get(server).and_then(|pod| pod.disk)
                     && *self.known_disks.entry(*server).or_insert(disk) == disk
@@ -327,21 +326,21 @@ impl World {
                 }
             }
             Step::Remove(server) if self.leader.is_some() && self.learner.is_none() => {
-                let stay = self.voters.iter().copied().filter(|voter| voter != server).collect();
-                if self.is_majority(&stay, None) && self.voters.contains(server) {
-                    self.voters = stay;
+                let remaining = self.voters.iter().copied().filter(|voter| voter != server).collect();
+                if self.is_majority(&remaining, None) && self.voters.contains(server) {
+                    self.voters = remaining;
                     self.leader = self.leader.filter(|leader| leader != server);
                 }
             }
-            Step::Bootstrap(without) if self.voters.is_empty() => self.bootstrap(without),
+            Step::Bootstrap(excluded) if self.voters.is_empty() => self.bootstrap(excluded),
             Step::Recover(server) => {
                 assert!(self.pods.is_empty(), "another program may be using the volume of {server}");
                 let disk = self.volumes[server].disk;
                 (self.voters, self.known_disks) = ([*server].into(), [(*server, disk)].into());
                 (self.learner, self.recover) = (None, Some((*server, true)));
             }
-            Step::CheckImage => drop(self.checked.insert(before.spec.image)),
-            Step::Backup => drop(self.saved.insert(before.spec.image)),
+            Step::CheckImage => drop(self.checked.insert(basis.spec.image)),
+            Step::Backup => drop(self.backed_up.insert(basis.spec.image)),
             _ => {}
         }
     }
@@ -354,43 +353,47 @@ impl World {
             volume.unused = false;
         }
         let template = &record.templates[&server];
-        if !template.settings.is_empty() || self.refusing == Some(Object::Pod(server)) {
+        if !template.settings.is_empty() || self.refused_object == Some(Object::Pod(server)) {
             self.refused.insert(server);
             return;
         }
         let image = template.image.parse().expect("images are numbers");
         if !self.voters.is_empty() && !self.started.contains(&image) {
             assert!(
-                image != MISSING_IMAGE && self.saved.contains(&image),
+                image != MISSING_IMAGE && self.backed_up.contains(&image),
                 "{server} got its image too early: {self:#?}"
             );
         }
-        let born = &mut self.created.entry(server).or_default().1;
-        *born += 1;
-        self.pods.insert(server, ModelPod { image, start, disk: None, ends: false, born: *born });
+        let incarnation = &mut self.created.entry(server).or_default().1;
+        *incarnation += 1;
+        self.pods.insert(
+            server,
+            ModelPod { image, start, disk: None, terminating: false, incarnation: *incarnation },
+        );
         self.refused.remove(&server);
         let broken = self.pods.values().filter(|pod| failure(pod.image).is_some()).count();
         assert!(self.voters.is_empty() || broken <= 1, "an unusable image stops several servers: {self:#?}");
     }
 
-    /// Creates the cluster from the available initial members, if all except `without` are running and form a majority.
-    fn bootstrap(&mut self, without: &[Server]) {
-        let found = |(server, pod): (&Server, &ModelPod)| match pod.start {
-            StartMode::Bootstrap(last) => pod.disk.map(|disk| (*server, disk, last)),
+    /// Creates the cluster from the available initial members, if all except `excluded` are running and form
+    /// a majority.
+    fn bootstrap(&mut self, excluded: &[Server]) {
+        let running_founder = |(server, pod): (&Server, &ModelPod)| match pod.start {
+            StartMode::Bootstrap(last_founder) => pod.disk.map(|disk| (*server, disk, last_founder)),
             StartMode::Join(_) => None,
         };
-        let there: Vec<_> = self.pods.iter().filter_map(found).collect();
-        let Some((_, _, last)) = there.first().copied() else { return };
-        let all: BTreeSet<Server> = (1..=last.0).map(Server).collect();
+        let present: Vec<_> = self.pods.iter().filter_map(running_founder).collect();
+        let Some((_, _, last_founder)) = present.first().copied() else { return };
+        let founders: BTreeSet<Server> = (1..=last_founder.0).map(Server).collect();
         if self.voters.is_empty()
-            && there.len() * 2 > all.len()
-            && all.iter().all(|founder| {
-                without.contains(founder) || there.iter().any(|(server, ..)| server == founder)
+            && present.len() * 2 > founders.len()
+            && founders.iter().all(|founder| {
+                excluded.contains(founder) || present.iter().any(|(server, ..)| server == founder)
             })
         {
             assert!(self.known_disks.is_empty(), "created a cluster that already has data");
-            self.known_disks = there.iter().map(|(server, disk, _)| (*server, *disk)).collect();
-            self.voters = all;
+            self.known_disks = present.iter().map(|(server, disk, _)| (*server, *disk)).collect();
+            self.voters = founders;
         }
     }
 }

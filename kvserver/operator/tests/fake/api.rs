@@ -26,10 +26,10 @@ pub(crate) struct Store {
     pub(crate) refused: BTreeMap<(&'static str, &'static str), (StatusCode, &'static str)>,
 }
 
-type Answer = Result<Value, (StatusCode, &'static str)>;
+type ApiResult = Result<Value, (StatusCode, &'static str)>;
 
-const GONE: Answer = Err((StatusCode::NOT_FOUND, "NotFound"));
-const CONFLICT: Answer = Err((StatusCode::CONFLICT, "Conflict"));
+const NOT_FOUND: ApiResult = Err((StatusCode::NOT_FOUND, "NotFound"));
+const CONFLICT: ApiResult = Err((StatusCode::CONFLICT, "Conflict"));
 
 impl Store {
     pub(crate) fn get(&self, kind: &str, name: &str) -> Option<&Value> {
@@ -37,7 +37,11 @@ impl Store {
     }
 
     pub(crate) fn list(&self, kind: &str) -> Vec<Value> {
-        self.objects.iter().filter(|((of, _), _)| of == kind).map(|(_, object)| object.clone()).collect()
+        self.objects
+            .iter()
+            .filter(|((object_kind, _), _)| object_kind == kind)
+            .map(|(_, object)| object.clone())
+            .collect()
     }
 
     /// Replaces an object with a new version.
@@ -54,7 +58,7 @@ impl Store {
     }
 
     /// Creates an object as `kubectl` does.
-    pub(crate) fn create(&mut self, kind: &str, mut object: Value) -> Answer {
+    pub(crate) fn create(&mut self, kind: &str, mut object: Value) -> ApiResult {
         let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
         if self.get(kind, &name).is_some() {
             return Err((StatusCode::CONFLICT, "AlreadyExists"));
@@ -65,8 +69,8 @@ impl Store {
     }
 
     /// Deletes an object. A volume is kept until its pod is gone, and a pod until its program has exited.
-    pub(crate) fn delete(&mut self, kind: &str, name: &str) -> Answer {
-        let Some(mut object) = self.get(kind, name).cloned() else { return GONE };
+    pub(crate) fn delete(&mut self, kind: &str, name: &str) -> ApiResult {
+        let Some(mut object) = self.get(kind, name).cloned() else { return NOT_FOUND };
         if ["pods", "persistentvolumeclaims"].contains(&kind) {
             object["metadata"]["deletionTimestamp"] = Timestamp::now().to_string().into();
             return Ok(self.put(kind, object));
@@ -75,10 +79,12 @@ impl Store {
         Ok(object)
     }
 
-    fn answer(&mut self, method: &Method, path: &str, query: &str, body: &Value) -> Answer {
+    fn handle(&mut self, method: &Method, path: &str, query: &str, body: &Value) -> ApiResult {
         // /api/v1/namespaces/N/KIND/NAME/status, or /apis/GROUP/V/…
         let mut parts = path.split('/').skip_while(|part| *part != "namespaces").skip(2);
-        let (kind, name, sub) = (parts.next().unwrap_or_default(), parts.next(), parts.next());
+        let kind = parts.next().unwrap_or_default();
+        let name = parts.next();
+        let subresource = parts.next();
         let Some(name) = name else {
             return if method == Method::POST {
                 let name = body["metadata"]["name"].as_str().unwrap_or_default();
@@ -88,14 +94,15 @@ impl Store {
                     None => self.create(kind, body.clone()),
                 }
             } else {
-                let chosen = self.list(kind).into_iter().filter(|object| is_selected(object, query));
-                Ok(json!({ "metadata": {}, "items": chosen.collect::<Vec<_>>() }))
+                let selected = self.list(kind).into_iter().filter(|object| is_selected(object, query));
+                Ok(json!({ "metadata": {}, "items": selected.collect::<Vec<_>>() }))
             };
         };
-        let Some(mut object) = self.get(kind, name).cloned() else { return GONE };
-        let differs =
-            |known: &Value, key: &str| known[key].is_string() && known[key] != object["metadata"][key];
-        match (method, sub) {
+        let Some(mut object) = self.get(kind, name).cloned() else { return NOT_FOUND };
+        let differs = |expected: &Value, key: &str| {
+            expected[key].is_string() && expected[key] != object["metadata"][key]
+        };
+        match (method, subresource) {
             (&Method::GET, _) => Ok(object),
             (&Method::PUT, _) if differs(&body["metadata"], "resourceVersion") => CONFLICT,
             (&Method::PUT, _) => Ok(self.put(kind, body.clone())),
@@ -112,8 +119,8 @@ impl Store {
                 Ok(self.put(kind, object))
             }
             (&Method::DELETE, _) => {
-                let wanted = &body["preconditions"];
-                if differs(wanted, "uid") || differs(wanted, "resourceVersion") {
+                let preconditions = &body["preconditions"];
+                if differs(preconditions, "uid") || differs(preconditions, "resourceVersion") {
                     return CONFLICT;
                 }
                 self.delete(kind, name)
@@ -129,7 +136,7 @@ fn is_selected(object: &Value, query: &str) -> bool {
     if let Some((_, uid)) = query.split_once("fieldSelector=involvedObject.uid=") {
         return object["involvedObject"]["uid"] == uid;
     }
-    let Some(label) = query.split('&').find_map(|one| one.strip_prefix("labelSelector=")) else {
+    let Some(label) = query.split('&').find_map(|parameter| parameter.strip_prefix("labelSelector=")) else {
         return true;
     };
     label.split_once('=').is_none_or(|(key, value)| object["metadata"]["labels"][key] == *value)
@@ -157,18 +164,18 @@ impl Service<Request<Body>> for FakeApi {
             let body = body.collect_bytes().await.expect("the request body is in memory");
             let body = serde_json::from_slice(&body).unwrap_or_default();
             let query = head.uri.query().unwrap_or_default();
-            let (code, answer) = match api.lock().answer(&head.method, head.uri.path(), query, &body) {
-                Ok(answer) => (StatusCode::OK, answer),
-                Err((code, why)) => {
-                    let text = format!("{} {}: {why}", head.method, head.uri.path());
+            let (code, response) = match api.lock().handle(&head.method, head.uri.path(), query, &body) {
+                Ok(response) => (StatusCode::OK, response),
+                Err((code, reason)) => {
+                    let text = format!("{} {}: {reason}", head.method, head.uri.path());
                     (
                         code,
-                        json!({ "status": "Failure", "code": code.as_u16(), "reason": why, "message": text }),
+                        json!({ "status": "Failure", "code": code.as_u16(), "reason": reason, "message": text }),
                     )
                 }
             };
-            let answer = Response::builder().status(code).body(answer.to_string().into_bytes().into());
-            Ok(answer.expect("the response is valid"))
+            let response = Response::builder().status(code).body(response.to_string().into_bytes().into());
+            Ok(response.expect("the response is valid"))
         })
     }
 }

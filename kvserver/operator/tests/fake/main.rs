@@ -11,12 +11,12 @@ use api::FakeApi;
 use k8s_openapi::ByteString;
 use kv_cluster::certificates::current_year;
 use kv_cluster::tls::Authority;
-use node::{GONE, IMAGE, NEXT_IMAGE, Node, OLD_IMAGE};
+use node::{FAILED_NODE, FakeNode, IMAGE, NEXT_IMAGE, OLD_IMAGE};
 use operator::{Api, run};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 /// Timeout after which a test fails.
@@ -24,7 +24,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(180);
 
 struct Kubernetes {
     api: FakeApi,
-    node: Node,
+    node: FakeNode,
 }
 
 impl Kubernetes {
@@ -36,16 +36,28 @@ impl Kubernetes {
             "apiVersion": "raftlab.io/v1", "kind": "RaftCluster", "metadata": { "name": "kv", "namespace": "default" }, "spec": spec,
         });
         api.lock().create("raftclusters", cluster).expect("the cluster does not exist yet");
-        Kubernetes { node: Node::start(api.clone()), api }
+        Kubernetes { node: FakeNode::start(api.clone()), api }
     }
 
     /// Starts another operator.
-    fn start_operator(&self) -> Api {
-        Api::new(kube::Client::new(self.api.clone(), "default"), "default".to_owned())
+    fn start_operator(&self) {
+        spawn_local(run(Api::new(kube::Client::new(self.api.clone(), "default"), "default".to_owned())));
+    }
+
+    /// Creates a cluster and an operator, and waits until the cluster is ready.
+    async fn with_ready_cluster(spec: &Value) -> Kubernetes {
+        let kubernetes = Kubernetes::with_cluster(spec);
+        kubernetes.start_operator();
+        kubernetes.wait_until_ready().await;
+        kubernetes
+    }
+
+    fn object(&self, kind: &str, name: &str) -> Value {
+        self.api.lock().get(kind, name).expect("the object exists").clone()
     }
 
     fn cluster(&self) -> Value {
-        self.api.lock().get("raftclusters", "kv").expect("the cluster exists").clone()
+        self.object("raftclusters", "kv")
     }
 
     fn patch(&self, key: &str, value: Value) {
@@ -60,36 +72,30 @@ impl Kubernetes {
 
     /// Waits until the resource reports the desired state. Returns the steps seen along the way.
     async fn wait_until_ready(&self) -> Vec<String> {
-        let end = Instant::now() + TEST_TIMEOUT;
-        loop {
-            let watched = self.api.lock().watched.clone();
-            assert_no_repeated_messages(&watched);
+        let is_ready = || {
+            assert_no_repeated_messages(&self.api.lock().watched);
             let cluster = self.cluster();
             let status = &cluster["status"];
-            if status["phase"] == "Ready" && status["observedGeneration"] == cluster["metadata"]["generation"]
-            {
-                let mut steps: Vec<_> = watched
-                    .iter()
-                    .map(|status| status["step"].as_str().unwrap_or_default().to_owned())
-                    .collect();
-                steps.dedup();
-                return steps;
-            }
-            assert!(Instant::now() < end, "timed out ({}): {cluster:#}", self.node.folder.display());
-            sleep(Duration::from_millis(50)).await;
-        }
+            status["phase"] == "Ready" && status["observedGeneration"] == cluster["metadata"]["generation"]
+        };
+        self.wait_until("the cluster is ready", is_ready).await;
+        let step = |status: &Value| status["step"].as_str().unwrap_or_default().to_owned();
+        let mut steps: Vec<_> = self.api.lock().watched.iter().map(step).collect();
+        steps.dedup();
+        steps
     }
 
     /// Waits until the operator reports this text.
-    async fn wait_for_message(&self, what: &str) {
-        self.wait_until(what, || self.cluster()["status"]["message"].to_string().contains(what)).await;
+    async fn wait_for_message(&self, text: &str) {
+        self.wait_until(text, || self.cluster()["status"]["message"].to_string().contains(text)).await;
     }
 
     /// Waits until a refusal appears as a condition, in the column that `kubectl get` prints, and as an event.
-    async fn wait_for_refusal(&self, reason: &str, what: &str) {
-        let has_text = |text: &Value| text.as_str().is_some_and(|text| text.contains(what));
+    async fn wait_for_refusal(&self, reason: &str, expected: &str) {
+        let has_text = |text: &Value| text.as_str().is_some_and(|text| text.contains(expected));
         let is_reported = || {
-            let (status, events) = (self.cluster()["status"].take(), self.api.lock().list("events"));
+            let status = self.cluster()["status"].take();
+            let events = self.api.lock().list("events");
             let condition = &status["conditions"][1];
             let is_event = |event: &Value| {
                 event["type"] == "Warning" && event["reason"] == reason && has_text(&event["message"])
@@ -99,13 +105,18 @@ impl Kubernetes {
                 && has_text(&status["problem"])
                 && events.iter().any(is_event)
         };
-        self.wait_until(what, is_reported).await;
+        self.wait_until(expected, is_reported).await;
     }
 
-    async fn wait_until(&self, what: &str, holds: impl Fn() -> bool) {
-        let end = Instant::now() + TEST_TIMEOUT;
-        while !holds() {
-            assert!(Instant::now() < end, "timed out waiting for `{what}`: {:#}", self.cluster());
+    async fn wait_until(&self, description: &str, condition: impl Fn() -> bool) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        while !condition() {
+            let logs = self.node.folder.display();
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting for `{description}` ({logs}): {:#}",
+                self.cluster()
+            );
             sleep(Duration::from_millis(50)).await;
         }
     }
@@ -119,18 +130,16 @@ impl Kubernetes {
 
     /// Makes the certificates appear one year old, and checks that they are renewed with the same keys.
     async fn assert_certificates_renewed(&self) {
-        let secret = || self.api.lock().get("secrets", "kv-certificates").expect("the secret exists").clone();
+        let secret = || self.object("secrets", "kv-certificates");
         let before = secret();
         let mut old = before.clone();
         old["metadata"]["annotations"]["raftlab.io/year"] = "2025".into();
         self.api.lock().put("secrets", old);
-        let end = Instant::now() + TEST_TIMEOUT;
-        while secret()["metadata"]["annotations"] != before["metadata"]["annotations"] {
-            assert!(Instant::now() < end, "the certificates were not renewed");
-            sleep(Duration::from_millis(50)).await;
-        }
+        let is_renewed = || secret()["metadata"]["annotations"] == before["metadata"]["annotations"];
+        self.wait_until("the certificates are renewed", is_renewed).await;
         for server in ["s1", "s2", "s3"] {
-            let (certificate, key) = (format!("{server}.pem"), format!("{server}-key.pem"));
+            let certificate = format!("{server}.pem");
+            let key = format!("{server}-key.pem");
             assert_ne!(secret()["data"][&certificate], before["data"][&certificate]);
             assert_eq!(secret()["data"][&key], before["data"][&key]);
         }
@@ -140,15 +149,18 @@ impl Kubernetes {
     async fn assert_authority_replaced(&self) {
         let folder = tempfile::tempdir().expect("a directory");
         let new = Authority::generate(current_year()).expect("there are random numbers");
-        let secret = |name| self.api.lock().get("secrets", name).expect("the secret exists").clone();
+        let secret = |name| self.object("secrets", name);
         let encode = |text: String| json!(ByteString(text.into_bytes()));
         let decode = |value: &Value| serde_json::from_value::<ByteString>(value.clone()).expect("base64").0;
-        let (mut issued, mut authority) = (secret("kv-certificates"), secret("kv-authority"));
+        let mut issued = secret("kv-certificates");
+        let mut authority = secret("kv-authority");
         let old = String::from_utf8(decode(&issued["data"]["ca.pem"])).expect("PEM is text");
         issued["data"]["ca.pem"] = encode(new.certificate_pem() + &old);
         let key = new.shareable_key().expect("the CA was generated").0;
         authority["data"] = json!({"ca.pem": encode(new.certificate_pem()), "ca-key.pem": encode(key)});
-        issued["metadata"]["annotations"].as_object_mut().map(|all| all.remove("raftlab.io/year"));
+        issued["metadata"]["annotations"]
+            .as_object_mut()
+            .map(|annotations| annotations.remove("raftlab.io/year"));
         self.api.lock().put("secrets", authority);
         self.api.lock().put("secrets", issued.clone());
         let is_new = |name: &&str| {
@@ -170,17 +182,16 @@ impl Kubernetes {
 /// Checks that messages are not repeated in every round. With two operators and other changes, a message may still
 /// occur several times.
 fn assert_no_repeated_messages(watched: &[Value]) {
-    let mut said = BTreeMap::new();
+    let mut counts = BTreeMap::new();
     for status in watched {
         let message = status["message"].as_str().unwrap_or_default();
-        let times = said.entry(message).and_modify(|times| *times += 1).or_insert(1);
-        assert!(*times < 10, "repeated message: {message}");
+        let count = counts.entry(message).and_modify(|count| *count += 1).or_insert(1);
+        assert!(*count < 10, "repeated message: {message}");
     }
 }
 
 fn block_on_local(test: impl Future<Output = ()>) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("sockets");
-    LocalSet::new().block_on(&runtime, test);
+    labrpc::real::run(test).expect("the runtime starts");
 }
 
 #[test]
@@ -188,7 +199,7 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3 }));
         for _ in 0..2 {
-            spawn_local(run(kubernetes.start_operator()));
+            kubernetes.start_operator();
         }
         kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3"]);
@@ -198,7 +209,7 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
         let steps = kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3", "s4"]);
         for step in ["AddLearner", "EnterJoint", "CommitNew", "LeaveJoint"] {
-            assert!(steps.iter().any(|seen| seen == step), "{step} is missing in {steps:?}");
+            assert!(steps.iter().any(|reported| reported == step), "{step} is missing in {steps:?}");
         }
 
         // One server loses its disk. Its replacement gets a fresh ID.
@@ -216,11 +227,10 @@ fn new_servers_join_with_tokens() {
         let spec = json!({ "image": IMAGE, "replicas": 1, "joinTokens": true });
         let kubernetes = Kubernetes::with_cluster(&spec);
         let issued = || {
-            let secret =
-                kubernetes.api.lock().get("secrets", "kv-certificates").expect("the secret exists").clone();
+            let secret = kubernetes.object("secrets", "kv-certificates");
             (1..=5).filter(|id| secret["data"][format!("s{id}-key.pem")].is_string()).collect::<Vec<_>>()
         };
-        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.start_operator();
         kubernetes.wait_until_ready().await;
         kubernetes.patch("replicas", 3.into());
         kubernetes.wait_until_ready().await;
@@ -243,9 +253,8 @@ fn new_servers_join_with_tokens() {
 #[test]
 fn misspelt_image_stops_no_server() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3, "backup": false }));
-        spawn_local(run(kubernetes.start_operator()));
-        kubernetes.wait_until_ready().await;
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3, "backup": false })).await;
         kubernetes.patch("image", "kvsrever".into());
         kubernetes.wait_for_refusal("ImageUnusable", "Cannot pull image kvsrever: image not found").await;
         assert_ne!(kubernetes.cluster()["status"]["leader"], "-");
@@ -255,11 +264,11 @@ fn misspelt_image_stops_no_server() {
         for pod in ["kv-s1", "kv-s2"] {
             kubernetes.api.lock().delete("pods", pod).expect("the pod exists");
         }
-        let is_new = |(now, before): (&Value, &Value)| now != before;
+        let is_new = |(uids, before): (&Value, &Value)| uids != before;
         kubernetes
             .wait_until("both pods are recreated", || {
-                let now = kubernetes.pod_field("/metadata/uid");
-                now.len() == 3 && now.iter().zip(&before).take(2).all(is_new)
+                let uids = kubernetes.pod_field("/metadata/uid");
+                uids.len() == 3 && uids.iter().zip(&before).take(2).all(is_new)
             })
             .await;
         assert_eq!(kubernetes.pod_field("/spec/containers/0/image"), [IMAGE; 3]);
@@ -281,11 +290,9 @@ fn misspelt_image_stops_no_server() {
 #[test]
 fn lost_node_is_removed_by_the_user() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3 }));
-        spawn_local(run(kubernetes.start_operator()));
-        kubernetes.wait_until_ready().await;
-        let mut pod = kubernetes.api.lock().get("pods", "kv-s2").expect("the pod exists").clone();
-        pod["spec"]["nodeName"] = GONE.into();
+        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3 })).await;
+        let mut pod = kubernetes.object("pods", "kv-s2");
+        pod["spec"]["nodeName"] = FAILED_NODE.into();
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
         kubernetes.api.lock().put("pods", pod);
         kubernetes.wait_for_message("kubectl delete node gone").await;
@@ -299,9 +306,7 @@ fn lost_node_is_removed_by_the_user() {
 #[test]
 fn lost_majority_requires_a_user_decision() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3 }));
-        spawn_local(run(kubernetes.start_operator()));
-        kubernetes.wait_until_ready().await;
+        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3 })).await;
         for lost in ["kv-s2", "kv-s3"] {
             let mut api = kubernetes.api.lock();
             api.remove("persistentvolumeclaims", lost);
@@ -324,13 +329,11 @@ fn lost_majority_requires_a_user_decision() {
 #[ignore = "requires earlier versions of `kvserver` and `kv` in the directory RAFTLAB_OLD_PROGRAMS"]
 fn earlier_versions_are_upgraded() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_cluster(&json!({ "image": OLD_IMAGE, "replicas": 3 }));
-        spawn_local(run(kubernetes.start_operator()));
-        kubernetes.wait_until_ready().await;
+        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": OLD_IMAGE, "replicas": 3 })).await;
         kubernetes.patch("image", IMAGE.into());
         let steps = kubernetes.wait_until_ready().await;
         for step in ["Backup", "Restart", "LeaderTransfer"] {
-            assert!(steps.iter().any(|seen| seen == step), "{step} is missing in {steps:?}");
+            assert!(steps.iter().any(|reported| reported == step), "{step} is missing in {steps:?}");
         }
     });
 }
@@ -340,7 +343,7 @@ fn unsafe_modes_are_rejected() {
     block_on_local(async {
         let kubernetes =
             Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3, "mode": "unsafe-no-joint" }));
-        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.start_operator();
         kubernetes.wait_for_message("create a RaftLesson").await;
         let refused = &kubernetes.cluster()["status"]["conditions"][1];
         assert_eq!((&refused["type"], &refused["status"]), (&"Refused".into(), &"True".into()));

@@ -12,26 +12,26 @@ use serde_json::Value;
 /// Parses a document into its type, and checks that no field was ignored.
 fn check<T: Serialize + DeserializeOwned>(document: &Value) {
     let typed: T = serde_json::from_value(document.clone()).expect("the document matches its kind");
-    let known = serde_json::to_value(typed).expect("Kubernetes objects are serializable");
-    contains(&known, document, &document["kind"].to_string());
+    let parsed = serde_json::to_value(typed).expect("Kubernetes objects are serializable");
+    contains(&parsed, document, &document["kind"].to_string());
 }
 
-fn contains(known: &Value, written: &Value, at: &str) {
-    match (known, written) {
-        (Value::Object(known), Value::Object(written)) => {
-            for (key, value) in written {
-                let at = format!("{at}.{key}");
-                contains(known.get(key).unwrap_or_else(|| panic!("unknown field {at}")), value, &at);
+fn contains(parsed: &Value, original: &Value, path: &str) {
+    match (parsed, original) {
+        (Value::Object(parsed), Value::Object(original)) => {
+            for (key, value) in original {
+                let path = format!("{path}.{key}");
+                contains(parsed.get(key).unwrap_or_else(|| panic!("unknown field {path}")), value, &path);
             }
         }
-        (Value::Array(known), Value::Array(written)) => {
-            known.iter().zip(written).for_each(|(known, written)| contains(known, written, at));
+        (Value::Array(parsed), Value::Array(original)) => {
+            parsed.iter().zip(original).for_each(|(parsed, original)| contains(parsed, original, path));
         }
         // Kubernetes stores some integers as floating-point numbers.
-        (Value::Number(known), Value::Number(written)) => {
-            assert_eq!(known.as_f64(), written.as_f64(), "{at}")
+        (Value::Number(parsed), Value::Number(original)) => {
+            assert_eq!(parsed.as_f64(), original.as_f64(), "{path}")
         }
-        _ => assert_eq!(known, written, "{at}"),
+        _ => assert_eq!(parsed, original, "{path}"),
     }
 }
 
@@ -39,7 +39,7 @@ fn documents(file: &str) -> Vec<Value> {
     let path = format!("{}/deploy/{file}", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).expect("the file exists");
     text.split("\n---\n")
-        .map(|one| serde_saphyr::from_str(one).expect("the document is valid YAML"))
+        .map(|document| serde_saphyr::from_str(document).expect("the document is valid YAML"))
         .collect()
 }
 

@@ -8,8 +8,6 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -17,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tempfile::TempDir;
+use testkit::http::Request;
 
 /// The image that contains the binaries built in this workspace.
 pub(crate) const IMAGE: &str = "kvserver";
@@ -26,11 +25,11 @@ pub(crate) const NEXT_IMAGE: &str = "kvserver:next";
 pub(crate) const OLD_IMAGE: &str = "kvserver:1";
 
 /// The name of a failed node. Its pods keep their last reported state.
-pub(crate) const GONE: &str = "gone";
+pub(crate) const FAILED_NODE: &str = "gone";
 
 /// The fake node. It runs until it is dropped.
-pub(crate) struct Node {
-    ends: Arc<AtomicBool>,
+pub(crate) struct FakeNode {
+    stop_requested: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
     pub(crate) folder: PathBuf,
     /// Identifies this node's network.
@@ -47,26 +46,26 @@ struct Kubelet {
     signaled: BTreeSet<String>,
 }
 
-impl Node {
-    pub(crate) fn start(api: FakeApi) -> Node {
+impl FakeNode {
+    pub(crate) fn start(api: FakeApi) -> FakeNode {
         let folder = TempDir::new().expect("a temporary directory").keep();
-        let free = free_addresses(2).expect("two ports are free");
-        let mut work = Kubelet {
+        let addresses = free_addresses(2).expect("two ports are free");
+        let mut kubelet = Kubelet {
             api,
             folder: folder.clone(),
-            ports: [free[0].port(), free[1].port()],
+            ports: [addresses[0].port(), addresses[1].port()],
             running: BTreeMap::new(),
             signaled: BTreeSet::new(),
         };
-        let ends = Arc::new(AtomicBool::new(false));
-        let told = ends.clone();
+        let stop_requested = Arc::new(AtomicBool::new(false));
+        let stop_flag = stop_requested.clone();
         let thread = thread::spawn(move || {
-            while !told.load(Ordering::Relaxed) {
-                work.sync_pods();
+            while !stop_flag.load(Ordering::Relaxed) {
+                kubelet.sync_pods();
                 thread::sleep(Duration::from_millis(50));
             }
         });
-        Node { ends, thread: Some(thread), folder, port: free[0].port() }
+        FakeNode { stop_requested, thread: Some(thread), folder, port: addresses[0].port() }
     }
 
     /// Returns the address of a server's pod.
@@ -75,9 +74,9 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for FakeNode {
     fn drop(&mut self) {
-        self.ends.store(true, Ordering::Relaxed);
+        self.stop_requested.store(true, Ordering::Relaxed);
         let _ = self.thread.take().expect("the thread is joined only once").join();
         if !thread::panicking() {
             let _ = fs::remove_dir_all(&self.folder);
@@ -88,14 +87,14 @@ impl Drop for Node {
 /// Returns the path of a program in an image, if this node has the image.
 fn program(image: &Value, name: &str) -> Option<PathBuf> {
     match image.as_str()? {
-        IMAGE | NEXT_IMAGE => Some(built(name)),
+        IMAGE | NEXT_IMAGE => Some(built_program(name)),
         OLD_IMAGE => Some(Path::new(&std::env::var_os("RAFTLAB_OLD_PROGRAMS")?).join(name)),
         _ => None,
     }
 }
 
 /// Returns the path of a program built in this workspace.
-fn built(name: &str) -> PathBuf {
+fn built_program(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("the test has a path");
     let program = test.parent().and_then(Path::parent).expect("the test is in a build directory").join(name);
     assert!(
@@ -127,21 +126,21 @@ impl Kubelet {
         let pods = self.api.lock().list("pods");
         for pod in &pods {
             let name = pod["metadata"]["name"].as_str().expect("pods have names");
-            if pod["spec"]["nodeName"] == GONE {
+            if pod["spec"]["nodeName"] == FAILED_NODE {
                 self.running.remove(name);
                 continue;
             }
-            let leaves = pod["metadata"]["deletionTimestamp"].is_string();
+            let is_terminating = pod["metadata"]["deletionTimestamp"].is_string();
             let status = match self.running.get_mut(name) {
                 Some(process) => match process.exit_status() {
-                    Some(_) if leaves => {
+                    Some(_) if is_terminating => {
                         self.running.remove(name);
                         self.signaled.remove(name);
                         self.api.lock().remove("pods", name);
                         continue;
                     }
-                    Some(end) => json!({ "phase": if end.success() { "Succeeded" } else { "Failed" } }),
-                    None if leaves => {
+                    Some(status) => json!({ "phase": if status.success() { "Succeeded" } else { "Failed" } }),
+                    None if is_terminating => {
                         if self.signaled.insert(name.to_owned()) {
                             kill(Pid::from_raw(process.id() as i32), Signal::SIGTERM)
                                 .expect("the server is running");
@@ -150,7 +149,7 @@ impl Kubelet {
                     }
                     None => self.running_status(pod),
                 },
-                None if leaves => {
+                None if is_terminating => {
                     self.api.lock().remove("pods", name);
                     continue;
                 }
@@ -191,8 +190,9 @@ impl Kubelet {
         let mut api = self.api.lock();
         for claim in api.list("persistentvolumeclaims") {
             let name = claim["metadata"]["name"].as_str().expect("claims have names");
-            let uses = |pod: &Value| pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] == name;
-            if claim["metadata"]["deletionTimestamp"].is_string() && !pods.iter().any(uses) {
+            let uses_claim =
+                |pod: &Value| pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] == name;
+            if claim["metadata"]["deletionTimestamp"].is_string() && !pods.iter().any(uses_claim) {
                 let _ = fs::remove_dir_all(self.volume(&claim));
                 api.remove("persistentvolumeclaims", name);
             }
@@ -207,9 +207,9 @@ impl Kubelet {
     fn run(&self, name: &str, pod: &Value) -> Option<Process> {
         let (spec, container) = (&pod["spec"], &pod["spec"]["containers"][0]);
         let mut command = command(program(&container["image"], container["command"][0].as_str()?)?);
-        let says = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
+        let log = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
         let start = |command: &mut Command| {
-            Process::start(command, says.expect("the output file is created")).expect("the program starts")
+            Process::start(command, log.expect("the output file is created")).expect("the program starts")
         };
         let Some(claim) = spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str() else {
             return Some(start(command.args(container["args"].as_array()?.iter().filter_map(Value::as_str))));
@@ -234,54 +234,46 @@ impl Kubelet {
                 .expect("the file is written");
         }
         // Translate names, addresses and directories as Kubernetes would.
-        let own = self.address(server_id(pod));
-        let here = |text: &Value| {
+        let pod_address = self.address(server_id(pod));
+        let translate = |text: &Value| {
             let mut text = text.as_str().unwrap_or_default().to_owned();
             for server in 1..=255 {
                 text = text.replace(&format!("s{server}.kv:"), &format!("{}:", self.address(server)));
             }
-            text.replace("0.0.0.0:8080", &format!("{}:{}", own, self.ports[0]))
-                .replace("0.0.0.0:8090", &format!("{}:{}", own, self.ports[1]))
-                .replace("0.0.0.0", &own)
+            text.replace("0.0.0.0:8080", &format!("{}:{}", pod_address, self.ports[0]))
+                .replace("0.0.0.0:8090", &format!("{}:{}", pod_address, self.ports[1]))
+                .replace("0.0.0.0", &pod_address)
                 .replace("/certificates", &certificates.to_string_lossy())
                 .replace("/authority", &certificates.to_string_lossy())
                 .replace("/data", &data.to_string_lossy())
         };
-        command.args(container["args"].as_array()?.iter().map(here)).env("KVSERVER_STORAGE_DATA", &data);
+        command.args(container["args"].as_array()?.iter().map(translate)).env("KVSERVER_STORAGE_DATA", &data);
         // Heartbeats may be late while other tests are running.
         command.env("KVSERVER_RAFT_ELECTION_TIMEOUT", "1s");
-        for one in container["env"].as_array()? {
-            let value = match one["valueFrom"]["secretKeyRef"]["key"].as_str() {
+        for variable in container["env"].as_array()? {
+            let value = match variable["valueFrom"]["secretKeyRef"]["key"].as_str() {
                 Some(key) => {
                     secret.data.as_ref()?.get(key).map(|text| String::from_utf8_lossy(&text.0).into_owned())
                 }
-                None => Some(here(&one["value"])),
+                None => Some(translate(&variable["value"])),
             };
-            command.envs(one["name"].as_str().zip(value));
+            command.envs(variable["name"].as_str().zip(value));
         }
         Some(start(&mut command))
     }
 }
 
-fn waiting_status(why: &str) -> Value {
+fn waiting_status(reason: &str) -> Value {
     json!({
         "phase": "Pending",
         "containerStatuses": [{
             "name": "one", "image": "", "imageID": "", "ready": false, "restartCount": 0,
-            "state": { "waiting": { "reason": "ErrImagePull", "message": why } },
+            "state": { "waiting": { "reason": "ErrImagePull", "message": reason } },
         }],
     })
 }
 
-fn is_ready(health: &str) -> bool {
-    let asked = || {
-        let address: SocketAddr = health.parse().ok()?;
-        let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
-        stream.write_all(b"GET /readyz HTTP/1.0\r\nhost: localhost\r\n\r\n").ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        Some(answer.split(' ').nth(1) == Some("200"))
-    };
-    asked().unwrap_or(false)
+fn is_ready(address: &str) -> bool {
+    let request = Request::new("GET", "/readyz").timeout(Duration::from_secs(1));
+    request.send(address).is_ok_and(|response| response.status == 200)
 }

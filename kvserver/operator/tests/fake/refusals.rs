@@ -3,9 +3,7 @@
 use crate::node::IMAGE;
 use crate::{Kubernetes, block_on_local};
 use http::StatusCode;
-use operator::run;
 use serde_json::{Value, json};
-use tokio::task::spawn_local;
 
 const CLAIMS: &str = "persistentvolumeclaims";
 
@@ -43,7 +41,7 @@ fn each_refusal_is_reported_with_its_remedy_until_it_ends() {
         for (kind, name, code, text, ..) in refusals {
             kubernetes.api.lock().refused.insert((kind, name), (code, text));
         }
-        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.start_operator();
         for (kind, name, _, _, reason, remedy) in refusals {
             kubernetes.wait_for_refusal(reason, remedy).await;
             if kind == "pods" {
@@ -73,7 +71,7 @@ fn objects_of_others_are_named_and_left_alone() {
             let object = json!({ "metadata": { "name": name }, "data": { "password": "eA==" } });
             kubernetes.api.lock().create(kind, object).expect("the object does not exist yet")
         });
-        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.start_operator();
         for ((kind, name), object) in foreign.into_iter().zip(objects) {
             if name == "kv-http" {
                 // The servers do not need this service.
@@ -98,7 +96,7 @@ fn clusters_with_similar_names_have_separate_services() {
             other["metadata"] = json!({ "name": name });
             kubernetes.api.lock().create("raftclusters", other).expect("the cluster does not exist yet");
         }
-        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.start_operator();
         kubernetes.wait_until("every cluster has a pod", || kubernetes.servers().len() == 4).await;
         let api = kubernetes.api.lock();
         assert_eq!(api.list("services").len(), 12);
@@ -117,18 +115,16 @@ fn clusters_with_similar_names_have_separate_services() {
 #[test]
 fn a_cluster_of_the_first_operator_is_taken_over_without_a_restart() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 1 }));
-        spawn_local(run(kubernetes.start_operator()));
-        kubernetes.wait_until_ready().await;
+        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 1 })).await;
         let pods = kubernetes.pod_field("/metadata/uid");
-        let stored = |kind, name| kubernetes.api.lock().get(kind, name).expect("the object exists").clone();
         assert_eq!(
-            stored("pods", "kv-s1")["metadata"]["annotations"]["raftlab.io/template"],
+            kubernetes.object("pods", "kv-s1")["metadata"]["annotations"]["raftlab.io/template"],
             r#"{"image":"kvserver","resources":null}"#
         );
 
         // Rewrite the objects as version 0.1 stored them.
-        let (mut map, mut secret) = (stored("configmaps", "kv-record"), stored("secrets", "kv-certificates"));
+        let mut map = kubernetes.object("configmaps", "kv-record");
+        let mut secret = kubernetes.object("secrets", "kv-certificates");
         let mut record: Value =
             serde_json::from_str(map["data"]["record"].as_str().expect("text")).expect("JSON");
         record.as_object_mut().expect("an object").remove("templates");
@@ -140,8 +136,10 @@ fn a_cluster_of_the_first_operator_is_taken_over_without_a_restart() {
         }
         kubernetes.patch("backup", false.into());
         kubernetes.wait_until_ready().await;
-        assert!(stored("configmaps", "kv-record")["data"]["record"].to_string().contains("templates"));
-        let renewed = stored("secrets", "kv-certificates");
+        assert!(
+            kubernetes.object("configmaps", "kv-record")["data"]["record"].to_string().contains("templates")
+        );
+        let renewed = kubernetes.object("secrets", "kv-certificates");
         assert_ne!(renewed["data"]["s1.pem"], secret["data"]["s1.pem"]);
         assert_eq!(renewed["data"]["s1-key.pem"], secret["data"]["s1-key.pem"]);
         assert_eq!(kubernetes.pod_field("/metadata/uid"), pods);

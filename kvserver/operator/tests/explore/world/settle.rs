@@ -9,38 +9,38 @@ impl World {
     ///
     /// # Panics
     /// Panics if the result is not the desired state.
-    pub(crate) fn settle(&self, known: &dyn Fn(&World) -> bool) -> Vec<World> {
-        let mut way = vec![self.clone()];
+    pub(crate) fn settle(&self, is_settled: &dyn Fn(&World) -> bool) -> Vec<World> {
+        let mut path = vec![self.clone()];
         loop {
-            let world = way.last().expect("the path is not empty");
-            assert!(way.len() < 200, "the operator does not terminate: {:#?}", &way[190..]);
-            if known(world) {
-                return way;
+            let world = path.last().expect("the path is not empty");
+            assert!(path.len() < 200, "the operator does not terminate: {:#?}", &path[190..]);
+            if is_settled(world) {
+                return path;
             }
             match world.events().into_iter().next().or_else(|| world.after_next_step()) {
-                Some(next) => way.push(next),
-                None => return way,
+                Some(next) => path.push(next),
+                None => return path,
             }
         }
     }
 
     fn after_next_step(&self) -> Option<World> {
-        let step = plan(&Observed { cluster: self.query_servers(), ..self.observe() }, &self.wanted());
+        let step = plan(&Observed { cluster: self.query_servers(), ..self.observe() }, &self.desired());
         let mut next = self.clone();
         next.act(&step, &self.step_basis(&step));
         if next != *self {
             return Some(next);
         }
         // Kubernetes refuses an object until the operator can do nothing else.
-        if self.refusing.is_some() || !self.refused.is_empty() && !self.spec.is_oversized {
+        if self.refused_object.is_some() || !self.refused.is_empty() && !self.spec.is_oversized {
             self.check_others_run();
-            return Some(World { refusing: None, refused: Default::default(), ..next });
+            return Some(World { refused_object: None, refused: Default::default(), ..next });
         }
         match step {
             Step::Done => self.check_done(),
-            Step::Stop(Problem::MajorityLost(left)) => {
-                let left = self.check_majority_lost(&left).filter(|_| self.recover.is_none())?;
-                return Some(World { recover: Some((left, false)), ..next });
+            Step::Stop(Problem::MajorityLost(survivors)) => {
+                let survivors = self.check_majority_lost(&survivors).filter(|_| self.recover.is_none())?;
+                return Some(World { recover: Some((survivors, false)), ..next });
             }
             Step::Wait(_) | Step::Stop(Problem::ImageUnusable)
                 if failure(self.spec.image).is_some() || self.spec.is_oversized || self.spec.lacks_class =>
@@ -59,17 +59,17 @@ impl World {
     /// Checks that a refusal holds back no other member.
     fn check_others_run(&self) {
         for voter in self.voters.iter().filter(|voter| self.volumes.contains_key(voter)) {
-            let is_refused = self.refused.contains(voter) || self.refusing == Some(Object::Pod(*voter));
+            let is_refused = self.refused.contains(voter) || self.refused_object == Some(Object::Pod(*voter));
             assert!(is_refused || self.pods.contains_key(voter), "{voter} was not started: {self:#?}");
         }
     }
 
     fn check_done(&self) {
-        let current = self.pods.values().all(|pod| pod.image == self.spec.image);
+        let is_up_to_date = self.pods.values().all(|pod| pod.image == self.spec.image);
         assert!(
             self.voters.len() == usize::from(self.spec.size)
                 && self.voters.iter().eq(self.pods.keys())
-                && current,
+                && is_up_to_date,
             "the result is not the desired state: {self:#?}"
         );
         assert!(
@@ -79,10 +79,10 @@ impl World {
     }
 
     /// Returns a server that still has its volume.
-    fn check_majority_lost(&self, left: &[Server]) -> Option<Server> {
+    fn check_majority_lost(&self, survivors: &[Server]) -> Option<Server> {
         let has_disk = |voter: &&Server| {
             let disk = self.volumes.get(voter).map(|volume| volume.disk);
-            disk.is_some_and(|disk| self.known_disks.get(voter).is_none_or(|met| *met == disk))
+            disk.is_some_and(|disk| self.known_disks.get(voter).is_none_or(|known_disk| *known_disk == disk))
         };
         let count = self.voters.iter().filter(has_disk).count();
         assert!(count * 2 <= self.voters.len(), "stopped without a reason: {self:#?}");
@@ -90,6 +90,6 @@ impl World {
             !self.voters.is_empty() || self.may_lack_volumes,
             "replaced volumes count as lost: {self:#?}"
         );
-        left.first().copied().filter(|left| self.voters.contains(left))
+        survivors.first().copied().filter(|survivors| self.voters.contains(survivors))
     }
 }
