@@ -2,6 +2,7 @@
 
 use crate::fault::Kind;
 use crate::judge::Report;
+use anyhow::{Context, Result};
 use plotters::coord::Shift;
 use plotters::drawing::DrawingAreaErrorKind;
 use plotters::prelude::{
@@ -38,7 +39,7 @@ fn colour(kind: Kind) -> RGBColor {
 /// The measurements for each time slot.
 struct Columns {
     seconds: f64,
-    done: Vec<u32>,
+    succeeded: Vec<u32>,
     failed: Vec<u32>,
     /// The highest latency among the operations that ended in each slot, in milliseconds.
     max_latency_ms: Vec<f64>,
@@ -51,13 +52,13 @@ impl Columns {
         let count = (end / seconds) as usize + 1;
         let mut columns = Columns {
             seconds,
-            done: vec![0; count],
+            succeeded: vec![0; count],
             failed: vec![0; count],
             max_latency_ms: vec![0.0; count],
         };
-        for (from, to, done) in &report.timings {
+        for (from, to, succeeded) in &report.timings {
             let column = (*to as f64 / 1e9 / seconds) as usize;
-            *if *done { &mut columns.done[column] } else { &mut columns.failed[column] } += 1;
+            *if *succeeded { &mut columns.succeeded[column] } else { &mut columns.failed[column] } += 1;
             columns.max_latency_ms[column] = columns.max_latency_ms[column].max((to - from) as f64 / 1e6);
         }
         columns
@@ -74,28 +75,29 @@ type DrawResult = Result<(), DrawingAreaErrorKind<io::Error>>;
 ///
 /// # Errors
 /// Returns an error if the chart cannot be drawn, which is a bug in this program.
-pub fn draw(report: &Report, title: &str) -> Result<String, String> {
+pub fn draw(report: &Report, title: &str) -> Result<String> {
     let columns = Columns::new(report);
     let mut svg = String::new();
     let area = SVGBackend::with_string(&mut svg, (WIDTH, 640)).into_drawing_area();
-    let drawn = area.fill(&WHITE).and_then(|()| {
-        let (above, below) = area.split_vertically(340);
-        let (done, failed) = (columns.per_second(&columns.done), columns.per_second(&columns.failed));
-        let counts = [(BLUE, &done), (RED, &failed)];
+    let result = area.fill(&WHITE).and_then(|()| {
+        let (upper, lower) = area.split_vertically(340);
+        let succeeded = columns.per_second(&columns.succeeded);
+        let failed = columns.per_second(&columns.failed);
+        let counts = [(BLUE, &succeeded), (RED, &failed)];
         chart(
-            &above,
+            &upper,
             &format!("operations per second (blue: with a result, red: without); {title}"),
             report,
             &columns,
             &counts,
             true,
         )?;
-        let times = [(BLUE, &columns.max_latency_ms)];
-        chart(&below, "maximum latency in milliseconds", report, &columns, &times, false)?;
+        let latencies = [(BLUE, &columns.max_latency_ms)];
+        chart(&lower, "maximum latency in milliseconds", report, &columns, &latencies, false)?;
         area.present()
     });
     drop(area);
-    drawn.map_err(|why| format!("cannot draw the chart: {why}"))?;
+    result.context("cannot draw the chart")?;
     Ok(svg)
 }
 
@@ -105,12 +107,12 @@ fn chart(
     report: &Report,
     columns: &Columns,
     lines: &[(RGBColor, &Vec<f64>)],
-    named: bool,
+    show_labels: bool,
 ) -> DrawResult {
     let highest = lines.iter().flat_map(|(_, heights)| heights.iter().copied()).fold(1.0, f64::max);
-    let width = columns.seconds * columns.done.len() as f64;
+    let width = columns.seconds * columns.succeeded.len() as f64;
     // Leave room for the fault labels above the lines.
-    let top = if named { highest * 1.5 } else { highest * 1.1 };
+    let top = if show_labels { highest * 1.5 } else { highest * 1.1 };
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
         .margin(12)
@@ -118,24 +120,24 @@ fn chart(
         .y_label_area_size(70)
         .build_cartesian_2d(0.0..width, 0.0..top)?;
     for fault in &report.faults {
-        let (from, to) = (fault.from.as_secs_f64(), fault.to.as_secs_f64());
+        let from = fault.from.as_secs_f64();
+        let to = fault.to.as_secs_f64();
         let band = colour(fault.kind).mix(0.18).filled();
         chart.draw_series([Rectangle::new([(from, 0.0), (to.min(width), top)], band)])?;
     }
     chart.configure_mesh().light_line_style(WHITE.mix(0.0)).x_desc("seconds").draw()?;
     for (colour, heights) in lines {
         // A value applies to its whole slot, so the line has steps.
-        let steps = (0..).zip(heights.iter()).flat_map(|(number, height)| {
-            let from = f64::from(number) * columns.seconds;
+        let steps = (0..).zip(heights.iter()).flat_map(|(index, height)| {
+            let from = f64::from(index) * columns.seconds;
             [(from, *height), (from + columns.seconds, *height)]
         });
-        let colour = *colour;
         chart.draw_series(LineSeries::new(steps, colour.stroke_width(2)))?;
     }
     // Any more labels would be unreadable.
-    if named && report.faults.len() <= 60 {
-        for (number, fault) in report.faults.iter().enumerate() {
-            let height = top * (0.98 - 0.045 * (number % 7) as f64);
+    if show_labels && report.faults.len() <= 60 {
+        for (index, fault) in report.faults.iter().enumerate() {
+            let height = top * (0.98 - 0.045 * (index % 7) as f64);
             let style = ("sans-serif", 12).into_font().color(&GREY);
             chart.draw_series([Text::new(fault.text.clone(), (fault.from.as_secs_f64(), height), style)])?;
         }

@@ -5,11 +5,11 @@
 //! - Each key is replaced by a new one after a few hundred operations. This keeps the number of concurrent operations
 //!   per key small enough to check, no matter how long the run is.
 
-use crate::phase::Phase;
+use crate::phase::{Phase, should_continue};
 use crate::recording::{ClientLog, Recording};
 use crate::settle::{FinalReads, settle};
 use crate::store_clients;
-use kv_cluster::protocol::{Lease, NodeStatus};
+use kv_cluster::protocol::{ClientIdLease, NodeStatus};
 use kv_cluster::{Cluster, Options};
 use kvclient::{KvClient, Patience};
 use labrpc::context;
@@ -89,18 +89,21 @@ pub(crate) struct ClusterStatus {
 impl ClusterStatus {
     /// Returns the leader's index.
     pub(crate) fn leader(&self) -> Option<usize> {
-        let answers =
-            self.servers.iter().enumerate().filter_map(|(number, answer)| Some((number, answer.as_ref()?)));
-        let leaders = answers.filter(|(_, (_, status))| status.role == Role::Leader);
+        let responses = self
+            .servers
+            .iter()
+            .enumerate()
+            .filter_map(|(number, response)| Some((number, response.as_ref()?)));
+        let leaders = responses.filter(|(_, (_, status))| status.role == Role::Leader);
         leaders.max_by_key(|(_, (_, status))| status.term).map(|(number, _)| number)
     }
 
     /// Returns whether every server has reported that it is ready, in response to a request sent after `since`.
     pub(crate) fn all_ready(&self, since: Instant) -> bool {
-        let takes_part = |answer: &Option<(Instant, NodeStatus)>| {
-            answer.as_ref().is_some_and(|(asked, status)| *asked > since && status.ready)
+        let is_ready = |response: &Option<(Instant, NodeStatus)>| {
+            response.as_ref().is_some_and(|(requested_at, status)| *requested_at > since && status.ready)
         };
-        !self.servers.is_empty() && self.servers.iter().all(takes_part)
+        !self.servers.is_empty() && self.servers.iter().all(is_ready)
     }
 
     /// Returns whether every server is ready, and an operation that started after `since` has succeeded.
@@ -116,45 +119,47 @@ pub(crate) fn lock<T>(shared: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 /// Runs the clients until their phase ends, and then reads every server's data, if requested.
 pub(crate) async fn run_clients(
-    work: Workload,
-    seen: Arc<Mutex<ClusterStatus>>,
+    workload: Workload,
+    cluster_status: Arc<Mutex<ClusterStatus>>,
     phase: watch::Receiver<Phase>,
 ) -> io::Result<(ClientLog, Option<FinalReads>)> {
-    let recording = Recording::create(&work.file, &work.header, work.traced, work.started_at)?;
-    let keys = Rc::new(RefCell::new(Keys::new(work.key_prefix)));
-    let cluster = Rc::new(work.cluster(Duration::from_millis(500)));
-    let watching = spawn_local(watch_servers(cluster.clone(), seen.clone()));
+    let recording =
+        Recording::create(&workload.file, &workload.header, workload.traced, workload.started_at)?;
+    let keys = Rc::new(RefCell::new(Keys::new(workload.key_prefix)));
+    let cluster = Rc::new(workload.cluster(Duration::from_millis(500)));
+    let monitor = spawn_local(watch_servers(cluster.clone(), cluster_status.clone()));
     let mut clients = JoinSet::new();
-    for number in (work.client_offset + 1..).take(work.clients as usize) {
+    for number in (workload.client_offset + 1..).take(workload.clients as usize) {
         // Some clients give up early, so that some outcomes are unknown.
-        let timeouts = if number % 3 == 0 { (300, 600) } else { (2_000, work.operation_timeout_ms) };
-        let client = client(&work, &recording, number, timeouts)?;
+        let timeouts = if number % 3 == 0 { (300, 600) } else { (2_000, workload.operation_timeout_ms) };
+        let client = client(&workload, &recording, number, timeouts)?;
         let random =
-            Pcg64Mcg::seed_from_u64(work.seed ^ u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            Pcg64Mcg::seed_from_u64(workload.seed ^ u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         // Uniformly distributed, up to twice the mean.
-        let pause = Duration::from_secs(2) * work.clients / work.rate.max(1);
+        let pause = Duration::from_secs(2) * workload.clients / workload.rate.max(1);
         clients.spawn_local(client_loop(
             client,
             (number, pause, random),
             keys.clone(),
-            seen.clone(),
+            cluster_status.clone(),
             phase.clone(),
         ));
     }
-    let others = spawn_local(store_clients::run_clients(
-        Rc::new(work.cluster(Duration::from_secs(3))),
-        work.key_prefix,
+    let store_task = spawn_local(store_clients::run_clients(
+        Rc::new(workload.cluster(Duration::from_secs(3))),
+        workload.key_prefix,
         phase.clone(),
     ));
-    while let Some(ended) = clients.join_next().await {
-        ended.map_err(io::Error::other)?;
+    while let Some(result) = clients.join_next().await {
+        result.map_err(io::Error::other)?;
     }
-    let store = others.await.map_err(io::Error::other)?;
-    watching.abort();
+    let store = store_task.await.map_err(io::Error::other)?;
+    monitor.abort();
     if *phase.borrow() == Phase::Abandon {
         return Ok((recording.finish()?, None));
     }
-    let reader = client(&work, &recording, work.client_offset + work.clients + 1, (2_000, 20_000))?;
+    let reader =
+        client(&workload, &recording, workload.client_offset + workload.clients + 1, (2_000, 20_000))?;
     let names = keys.borrow().all();
     let settled = FinalReads { store: Some(store), ..settle(reader, &cluster, &names).await };
     Ok((recording.finish()?, Some(settled)))
@@ -163,45 +168,46 @@ pub(crate) async fn run_clients(
 /// Creates a client. Each client tries a different server first. The last argument holds the per-attempt and
 /// per-operation timeouts, in milliseconds.
 fn client(
-    work: &Workload,
+    workload: &Workload,
     recording: &Rc<Recording>,
     number: u32,
     (attempt, operation): (u64, u64),
 ) -> io::Result<KvClient> {
-    let servers: BTreeMap<_, _> = (1..).map(Server).zip(work.addresses()).collect();
+    let servers: BTreeMap<_, _> = (1..).map(Server).zip(workload.addresses()).collect();
     let order = servers.iter().cycle().skip(number as usize % servers.len()).take(servers.len());
     // Servers never assign such low numbers to clients, and the cluster is new.
-    let lease = Lease { client_id: number, last_op: 0 };
+    let lease = ClientIdLease { client_id: number, last_op: 0 };
     let ms = Duration::from_millis;
     let patience = Patience { attempt: ms(attempt), operation: ms(operation), pause: ms(10) };
     let host = RealHost::recording_to(recording.clone(), Node::Client(number), 1)?;
-    Ok(work.cluster(ms(2_000)).client_on(host, lease, order, patience))
+    Ok(workload.cluster(ms(2_000)).client_on(host, lease, order, patience))
 }
 
-/// Keeps `seen` up to date.
-async fn watch_servers(cluster: Rc<Cluster>, seen: Arc<Mutex<ClusterStatus>>) {
-    lock(&seen).servers = vec![None; cluster.nodes().len()];
-    let mut looking = JoinSet::new();
+/// Keeps `cluster_status` up to date.
+async fn watch_servers(cluster: Rc<Cluster>, cluster_status: Arc<Mutex<ClusterStatus>>) {
+    lock(&cluster_status).servers = vec![None; cluster.nodes().len()];
+    let mut pollers = JoinSet::new();
     for number in 0..cluster.nodes().len() {
-        let (cluster, seen) = (cluster.clone(), seen.clone());
-        looking.spawn_local(async move {
+        let cluster = cluster.clone();
+        let cluster_status = cluster_status.clone();
+        pollers.spawn_local(async move {
             loop {
-                let asked = Instant::now();
+                let requested_at = Instant::now();
                 let status = cluster.nodes()[number].1.status(context()).await;
-                lock(&seen).servers[number] = status.ok().map(|status| (asked, status));
+                lock(&cluster_status).servers[number] = status.ok().map(|status| (requested_at, status));
                 sleep(POLL_INTERVAL).await;
             }
         });
     }
     // These tasks run until they are aborted.
-    looking.join_next().await;
+    pollers.join_next().await;
 }
 
 /// The keys in use, and what is known about them.
 struct Keys {
     /// The prefix of the key names.
     prefix: char,
-    places: [Key; ACTIVE_KEYS],
+    slots: [Key; ACTIVE_KEYS],
 }
 
 #[derive(Default)]
@@ -214,50 +220,51 @@ struct Key {
 }
 
 impl Keys {
-    fn name(&self, place: usize, before: u32) -> String {
-        format!("{}{}.{before}", self.prefix, place + 1)
+    fn name(&self, slot: usize, generation: u32) -> String {
+        format!("{}{}.{generation}", self.prefix, slot + 1)
     }
 
-    fn new(first: char) -> Keys {
+    fn new(prefix: char) -> Keys {
         let key = || Key { operations: OPERATIONS_PER_KEY - OPERATIONS_PER_INITIAL_KEY, ..Key::default() };
-        Keys { prefix: first, places: std::array::from_fn(|_| key()) }
+        Keys { prefix, slots: std::array::from_fn(|_| key()) }
     }
 
     /// Returns all keys that were ever in use.
     fn all(&self) -> Vec<String> {
-        let places = self.places.iter().enumerate();
-        places
-            .flat_map(|(place, key)| (0..=key.generation).map(move |before| self.name(place, before)))
+        let slots = self.slots.iter().enumerate();
+        slots
+            .flat_map(|(slot, key)| (0..=key.generation).map(move |generation| self.name(slot, generation)))
             .collect()
     }
 
     /// Returns the next operation, with a unique value.
     fn next(&mut self, value: String, random: &mut Pcg64Mcg) -> (usize, KvCall) {
-        let place = random.random_range(0..ACTIVE_KEYS);
-        let key = &mut self.places[place];
+        let slot = random.random_range(0..ACTIVE_KEYS);
+        let key = &mut self.slots[slot];
         if key.operations >= OPERATIONS_PER_KEY {
             *key = Key { generation: key.generation + 1, ..Key::default() };
         }
         key.operations += 1;
-        let (before, known) = (key.generation, key.last_value.clone());
-        let name = self.name(place, before);
+        let generation = key.generation;
+        let last_value = key.last_value.clone();
+        let name = self.name(slot, generation);
         let call = match random.random_range(0..100) {
-            0..8 if before > 0 => KvCall::Get { key: self.name(place, before - 1) },
+            0..8 if generation > 0 => KvCall::Get { key: self.name(slot, generation - 1) },
             0..40 => KvCall::Get { key: name },
             40..60 => KvCall::Put { key: name, value },
             60..80 => KvCall::Append { key: name, value },
-            80..96 => KvCall::Cas { key: name, from: known, to: value },
+            80..96 => KvCall::Cas { key: name, from: last_value, to: value },
             _ => KvCall::Delete { key: name },
         };
-        (place, call)
+        (slot, call)
     }
 
     /// Records what an operation reveals about its key, if the key is still in use.
-    fn learn(&mut self, place: usize, call: &KvCall, outcome: &KvOutcome) {
-        if call.key() != self.name(place, self.places[place].generation) {
+    fn learn(&mut self, slot: usize, call: &KvCall, outcome: &KvOutcome) {
+        if call.key() != self.name(slot, self.slots[slot].generation) {
             return;
         }
-        let key = &mut self.places[place];
+        let key = &mut self.slots[slot];
         match (call, outcome) {
             (KvCall::Get { .. }, KvOutcome::Value { value }) | (KvCall::Put { value, .. }, _) => {
                 key.last_value.clone_from(value)
@@ -274,23 +281,19 @@ async fn client_loop(
     mut client: KvClient,
     (number, pause, mut random): (u32, Duration, Pcg64Mcg),
     keys: Rc<RefCell<Keys>>,
-    seen: Arc<Mutex<ClusterStatus>>,
+    cluster_status: Arc<Mutex<ClusterStatus>>,
     mut phase: watch::Receiver<Phase>,
 ) {
     for count in 1_u64.. {
-        // An error means that the run was aborted.
-        if phase.wait_for(|phase| *phase != Phase::Wait).await.is_ok() {
-            sleep(pause.mul_f64(random.random())).await;
-        }
-        if phase.has_changed().is_err() || *phase.borrow() != Phase::Work {
+        if !should_continue(&mut phase, pause.mul_f64(random.random())).await {
             break;
         }
-        let (place, call) = keys.borrow_mut().next(format!("{number}.{count},"), &mut random);
-        let began = Instant::now();
+        let (slot, call) = keys.borrow_mut().next(format!("{number}.{count},"), &mut random);
+        let started_at = Instant::now();
         if let Ok(outcome) = client.operate(call.clone()).await {
-            keys.borrow_mut().learn(place, &call, &outcome);
-            let mut seen = lock(&seen);
-            seen.last_success = seen.last_success.max(Some(began));
+            keys.borrow_mut().learn(slot, &call, &outcome);
+            let mut cluster_status = lock(&cluster_status);
+            cluster_status.last_success = cluster_status.last_success.max(Some(started_at));
         }
     }
     client.stop();

@@ -1,5 +1,6 @@
 //! The command line, and the program's output.
 
+use anyhow::{Context, Result, bail, ensure};
 use chaos::{
     Finding, Kind, Plan, Report, RunError, check_fault_supported, check_hosts_supported, draw, play,
 };
@@ -66,30 +67,28 @@ enum NetworkMode {
 /// Longer runs are not traced, because their traces would fill the disk and the checker's memory.
 const MAX_TRACED_TIME: Duration = Duration::from_secs(60);
 
-fn parse_run_time(text: &str) -> Result<Duration, String> {
+fn parse_run_time(text: &str) -> Result<Duration> {
     let time = humantime::parse_duration(text).ok().filter(|time| (5..=86_400).contains(&time.as_secs()));
-    time.ok_or_else(|| "invalid duration; expected 5s to 24h, for example 30s or 10m".to_owned())
+    time.context("invalid duration; expected 5s to 24h, for example 30s or 10m")
 }
 
 pub(crate) fn main() -> ExitCode {
     match run(&Arguments::parse()) {
         Ok(code) => ExitCode::from(code),
-        Err(why) => {
-            eprintln!("error: {why}");
+        Err(error) => {
+            eprintln!("error: {error:#}");
             ExitCode::from(2)
         }
     }
 }
 
-fn run(arguments: &Arguments) -> Result<u8, String> {
+fn run(arguments: &Arguments) -> Result<u8> {
     let program = match &arguments.program {
         Some(program) => program.clone(),
-        None => env::current_exe().map_err(|why| why.to_string())?.with_file_name("kvserver"),
+        None => env::current_exe()?.with_file_name("kvserver"),
     };
-    if !program.is_file() {
-        let path = program.display();
-        return Err(format!("{path} does not exist; build it with `cargo build -p raftlab-kvserver`"));
-    }
+    let path = program.display();
+    ensure!(program.is_file(), "{path} does not exist; build it with `cargo build -p raftlab-kvserver`");
     let folder = create_run_folder(arguments)?;
     let hosts = choose_network(arguments)?;
     let faults = select_faults(&arguments.faults, &folder, hosts)?;
@@ -105,9 +104,9 @@ fn run(arguments: &Arguments) -> Result<u8, String> {
         program,
         traced: arguments.time <= MAX_TRACED_TIME,
     };
-    let asked_to_end = Arc::new(AtomicBool::new(false));
-    let flag = asked_to_end.clone();
-    ctrlc::set_handler(move || flag.store(true, Ordering::Relaxed)).map_err(|why| why.to_string())?;
+    let interrupted = Arc::new(AtomicBool::new(false));
+    let flag = interrupted.clone();
+    ctrlc::set_handler(move || flag.store(true, Ordering::Relaxed))?;
     println!(
         "Seed {}: {} servers and {} clients for {}.",
         plan.seed,
@@ -115,21 +114,21 @@ fn run(arguments: &Arguments) -> Result<u8, String> {
         plan.clients,
         humantime::format_duration(plan.time)
     );
-    let tell = |at: Duration, what: &str, lasts: u64| {
-        println!("{:>7.1} s  {what}, for {:.1} s", at.as_secs_f64(), lasts as f64 / 1000.0)
+    let print_fault = |at: Duration, description: &str, duration_ms: u64| {
+        println!("{:>7.1} s  {description}, for {:.1} s", at.as_secs_f64(), duration_ms as f64 / 1000.0)
     };
-    let report = match play(&plan, &asked_to_end, tell) {
+    let report = match play(&plan, &interrupted, print_fault) {
         Ok(report) => report,
         Err(RunError::Interrupted) => {
             println!("Stopped early, so nothing was checked.");
             return Ok(3);
         }
-        Err(RunError::Failed(why)) => return Err(why),
+        Err(RunError::Failed(reason)) => bail!(reason),
     };
     print_report(&report);
     let chart = plan.folder.join("chaos.svg");
     fs::write(&chart, draw(&report, &format!("seed {}", plan.seed))?)
-        .map_err(|why| format!("cannot write {}: {why}", chart.display()))?;
+        .with_context(|| format!("cannot write {}", chart.display()))?;
     println!("Chart: {}", chart.display());
     let code = exit_code(&report);
     if code == 0 && !arguments.keep {
@@ -142,7 +141,7 @@ fn run(arguments: &Arguments) -> Result<u8, String> {
 }
 
 /// Returns whether each server gets its own host, and prints which network is used.
-fn choose_network(arguments: &Arguments) -> Result<bool, String> {
+fn choose_network(arguments: &Arguments) -> Result<bool> {
     let proxies = "Network: all servers run on this machine, with proxies between them";
     // Only proxies can delay messages.
     let wants_proxies = arguments.network.is_none() && arguments.faults.contains(&Kind::Delay);
@@ -155,63 +154,63 @@ fn choose_network(arguments: &Arguments) -> Result<bool, String> {
             println!("Network: each server runs on its own host (a network namespace).");
             Ok(true)
         }
-        (Err(why), None) => {
-            println!("{proxies}. Separate hosts are not available: {why}.");
+        (Err(error), None) => {
+            println!("{proxies}. Separate hosts are not available: {error}.");
             Ok(false)
         }
-        (Err(why), Some(_)) => Err(format!("separate hosts are not available on this machine: {why}")),
+        (Err(error), Some(_)) => bail!("separate hosts are not available on this machine: {error}"),
     }
 }
 
 /// Returns the requested faults, or all that this machine supports.
-fn select_faults(asked: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>, String> {
-    let mut possible = Vec::new();
+fn select_faults(requested: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>> {
+    let mut supported = Vec::new();
     // Excluded by default, because it replaces the cluster.
-    let usual: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind != Kind::LostMajority).collect();
-    for kind in if asked.is_empty() { &usual } else { asked } {
-        match (check_fault_supported(*kind, folder, hosts), asked) {
-            (Ok(()), _) => possible.push(*kind),
-            (Err(why), []) => println!("Skipping {kind}: {why}."),
-            (Err(why), _) => return Err(format!("{kind} is not available on this machine: {why}")),
+    let defaults: Vec<Kind> =
+        Kind::value_variants().iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
+    for kind in if requested.is_empty() { &defaults } else { requested } {
+        match (check_fault_supported(*kind, folder, hosts), requested) {
+            (Ok(()), _) => supported.push(*kind),
+            (Err(error), []) => println!("Skipping {kind}: {error}."),
+            (Err(error), _) => bail!("{kind} is not available on this machine: {error}"),
         }
     }
-    Ok(possible)
+    Ok(supported)
 }
 
 /// Creates an empty directory for the run, and returns its path.
-fn create_run_folder(arguments: &Arguments) -> Result<PathBuf, String> {
+fn create_run_folder(arguments: &Arguments) -> Result<PathBuf> {
     let folder = match &arguments.out {
         Some(folder) if folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
-            return Err(format!("{} is not empty; choose a new directory", folder.display()));
+            bail!("{} is not empty; choose a new directory", folder.display());
         }
         Some(folder) => folder.clone(),
         None => {
             // Locate the build directory from this executable, so that the current directory does not matter.
-            let program = env::current_exe().map_err(|why| why.to_string())?;
-            let build = program.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
-            let folder = build.join("raftlab/chaos").join(arguments.seed.to_string());
+            let program = env::current_exe()?;
+            let build_folder = program.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
+            let folder = build_folder.join("raftlab/chaos").join(arguments.seed.to_string());
             if folder.exists() {
-                fs::remove_dir_all(&folder)
-                    .map_err(|why| format!("cannot empty {}: {why}", folder.display()))?;
+                fs::remove_dir_all(&folder).with_context(|| format!("cannot empty {}", folder.display()))?;
             }
             folder
         }
     };
-    let made = fs::create_dir_all(&folder).and_then(|()| folder.canonicalize());
-    made.map_err(|why| format!("cannot create {}: {why}", folder.display()))
+    let result = fs::create_dir_all(&folder).and_then(|()| folder.canonicalize());
+    result.with_context(|| format!("cannot create {}", folder.display()))
 }
 
 fn print_report(report: &Report) {
-    let done = report.timings.iter().filter(|(_, _, done)| *done).count();
+    let succeeded = report.timings.iter().filter(|(_, _, succeeded)| *succeeded).count();
     println!(
-        "\n{done} operations succeeded, {} had an unknown outcome, {} failed.",
+        "\n{succeeded} operations succeeded, {} had an unknown outcome, {} failed.",
         report.unknown,
-        report.timings.len() - done - report.unknown
+        report.timings.len() - succeeded - report.unknown
     );
-    for (kind, felt) in &report.impact {
+    for (kind, impact) in &report.impact {
         println!(
             "  {kind:<13} {:>3} times, at most {:>5} ms without a successful operation",
-            felt.times, felt.longest_outage_ms
+            impact.times, impact.longest_outage_ms
         );
     }
     if report.skipped > 0 {
@@ -227,11 +226,11 @@ fn print_report(report: &Report) {
     println!("Memory use at the end: {}.\n", memory.collect::<Vec<_>>().join("; "));
     for finding in &report.findings {
         match finding {
-            Finding::Passed { sentence } => println!("ok            {sentence}"),
-            Finding::Inconclusive { sentence } => println!("INCONCLUSIVE  {sentence}"),
-            Finding::TimedOut { sentence } => println!("TOO LATE      {sentence}"),
-            Finding::Failed { sentence, proof } => {
-                println!("FAILED        {sentence}");
+            Finding::Passed { message } => println!("ok            {message}"),
+            Finding::Inconclusive { message } => println!("INCONCLUSIVE  {message}"),
+            Finding::TimedOut { message } => println!("TOO LATE      {message}"),
+            Finding::Failed { message, proof } => {
+                println!("FAILED        {message}");
                 proof.lines().for_each(|line| println!("              {line}"));
             }
         }
@@ -240,10 +239,10 @@ fn print_report(report: &Report) {
 }
 
 fn exit_code(report: &Report) -> u8 {
-    let has = |wanted: fn(&Finding) -> bool| report.findings.iter().any(wanted);
-    if has(|finding| matches!(finding, Finding::Failed { .. } | Finding::TimedOut { .. })) {
+    let any_finding = |predicate: fn(&Finding) -> bool| report.findings.iter().any(predicate);
+    if any_finding(|finding| matches!(finding, Finding::Failed { .. } | Finding::TimedOut { .. })) {
         1
-    } else if has(|finding| matches!(finding, Finding::Inconclusive { .. })) {
+    } else if any_finding(|finding| matches!(finding, Finding::Inconclusive { .. })) {
         3
     } else {
         0
@@ -263,7 +262,7 @@ fn clean_up(folder: &Path) {
 
 /// Returns the command that reproduces the same schedule.
 fn reproduce_command(plan: &Plan) -> String {
-    let faults: Vec<&str> = plan.faults.iter().map(|kind| kind.name()).collect();
+    let faults: Vec<String> = plan.faults.iter().map(Kind::to_string).collect();
     format!(
         "cargo labs chaos --seed {} --for {} --servers {} --clients {} --rate {} --network {} --faults {}",
         plan.seed,

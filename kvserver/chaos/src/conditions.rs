@@ -2,7 +2,8 @@
 //!
 //! Invariant: when a fault ends, only its own effect is removed, even if other faults overlap it.
 
-use std::sync::{Mutex, PoisonError};
+use crate::clients::lock;
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -24,16 +25,16 @@ pub struct Conditions {
 impl Conditions {
     /// Combines two sets of conditions.
     fn combine(self, other: Conditions) -> Conditions {
-        let slower = match (self.bytes_per_second, other.bytes_per_second) {
+        let bytes_per_second = match (self.bytes_per_second, other.bytes_per_second) {
             (0, limit) | (limit, 0) => limit,
-            (one, other) => one.min(other),
+            (limit, other) => limit.min(other),
         };
         Conditions {
             cut: self.cut || other.cut,
             delay: self.delay + other.delay,
             jitter: self.jitter + other.jitter,
             lost: self.lost.max(other.lost),
-            bytes_per_second: slower,
+            bytes_per_second,
         }
     }
 }
@@ -41,59 +42,61 @@ impl Conditions {
 /// The conditions in each direction between all hosts. Servers are numbered from 0, and the clients have the index
 /// after the last server.
 pub(crate) struct NetworkConditions {
-    places: usize,
+    hosts: usize,
     /// For each direction: the effect of each fault, keyed by fault number.
     faults: Mutex<Vec<Vec<(usize, Conditions)>>>,
-    now: Vec<watch::Sender<Conditions>>,
+    current: Vec<watch::Sender<Conditions>>,
 }
 
 impl NetworkConditions {
-    pub(crate) fn new(places: usize) -> NetworkConditions {
-        let ways = places * places;
+    pub(crate) fn new(hosts: usize) -> NetworkConditions {
+        let links = hosts * hosts;
         NetworkConditions {
-            places,
-            faults: Mutex::new(vec![Vec::new(); ways]),
-            now: (0..ways).map(|_| watch::Sender::new(Conditions::default())).collect(),
+            hosts,
+            faults: Mutex::new(vec![Vec::new(); links]),
+            current: (0..links).map(|_| watch::Sender::new(Conditions::default())).collect(),
         }
     }
 
     /// Returns a receiver for the conditions from one server to another.
     pub(crate) fn subscribe(&self, from: usize, to: usize) -> watch::Receiver<Conditions> {
-        self.now[from * self.places + to].subscribe()
+        self.current[from * self.hosts + to].subscribe()
     }
 
     /// Returns the current conditions from one server to another.
     pub(crate) fn current(&self, from: usize, to: usize) -> Conditions {
-        *self.now[from * self.places + to].borrow()
+        *self.current[from * self.hosts + to].borrow()
     }
 
     /// Applies a fault in each of these directions.
     pub(crate) fn begin(
         &self,
         fault: usize,
-        ways: impl IntoIterator<Item = (usize, usize)>,
+        links: impl IntoIterator<Item = (usize, usize)>,
         conditions: Conditions,
     ) {
-        let mut faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
-        for (from, to) in ways {
-            let way = from * self.places + to;
-            faults[way].push((fault, conditions));
-            self.publish(way, &faults[way]);
+        let mut faults = lock(&self.faults);
+        for (from, to) in links {
+            let link = from * self.hosts + to;
+            faults[link].push((fault, conditions));
+            self.publish(link, &faults[link]);
         }
     }
 
     /// Removes a fault everywhere.
     pub(crate) fn end(&self, fault: usize) {
-        let mut faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
-        for (way, here) in faults.iter_mut().enumerate() {
-            here.retain(|(number, _)| *number != fault);
-            self.publish(way, here);
+        let mut faults = lock(&self.faults);
+        for (link, link_faults) in faults.iter_mut().enumerate() {
+            link_faults.retain(|(number, _)| *number != fault);
+            self.publish(link, link_faults);
         }
     }
 
-    fn publish(&self, way: usize, faults: &[(usize, Conditions)]) {
-        let now = faults.iter().fold(Conditions::default(), |all, (_, conditions)| all.combine(*conditions));
-        self.now[way].send_if_modified(|old| std::mem::replace(old, now) != now);
+    fn publish(&self, link: usize, faults: &[(usize, Conditions)]) {
+        let current = faults
+            .iter()
+            .fold(Conditions::default(), |combined, (_, conditions)| combined.combine(*conditions));
+        self.current[link].send_if_modified(|old| std::mem::replace(old, current) != current);
     }
 }
 
@@ -104,16 +107,16 @@ mod tests {
     #[test]
     fn overlapping_faults_end_independently() {
         let conditions = NetworkConditions::new(3);
-        let way = conditions.subscribe(0, 1);
+        let link = conditions.subscribe(0, 1);
         let cut = Conditions { cut: true, ..Conditions::default() };
         let slow = Conditions { bytes_per_second: 100, ..Conditions::default() };
         conditions.begin(1, [(0, 1), (1, 0)], cut);
         conditions.begin(2, [(0, 1)], slow);
-        assert_eq!(*way.borrow(), Conditions { cut: true, ..slow });
+        assert_eq!(*link.borrow(), Conditions { cut: true, ..slow });
         conditions.end(1);
-        assert_eq!(*way.borrow(), slow);
+        assert_eq!(*link.borrow(), slow);
         conditions.end(2);
-        assert_eq!(*way.borrow(), Conditions::default());
+        assert_eq!(*link.borrow(), Conditions::default());
         assert_eq!(*conditions.subscribe(1, 0).borrow(), Conditions::default());
     }
 }

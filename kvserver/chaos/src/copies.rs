@@ -13,8 +13,7 @@ use std::process::{Command, Stdio};
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     remove(to)?;
     // It is not an error if files are deleted during the copy.
-    let mut copying = Command::new("cp");
-    copying.args(["-r", "--sparse=always"]).arg(from).arg(to).stderr(Stdio::null()).status()?;
+    Command::new("cp").args(["-r", "--sparse=always"]).arg(from).arg(to).stderr(Stdio::null()).status()?;
     Ok(())
 }
 
@@ -22,17 +21,17 @@ pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
 pub(crate) fn disguise_as_clone(folder: &Path) -> io::Result<()> {
     let origin = folder.join("origin");
     let text = match fs::read_to_string(&origin) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         text => text?,
     };
-    let rest = text.lines().filter(|line| !line.starts_with("file ")).map(|line| format!("{line}\n"));
-    fs::write(origin, rest.collect::<String>())
+    let kept_lines = text.lines().filter(|line| !line.starts_with("file ")).map(|line| format!("{line}\n"));
+    fs::write(origin, kept_lines.collect::<String>())
 }
 
 /// Removes a folder if it exists.
 pub(crate) fn remove(folder: &Path) -> io::Result<()> {
     match fs::remove_dir_all(folder) {
-        Err(why) if why.kind() != io::ErrorKind::NotFound => Err(why),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
@@ -41,7 +40,10 @@ pub(crate) fn remove(folder: &Path) -> io::Result<()> {
 pub(crate) fn damage_snapshot(folder: &Path) -> io::Result<()> {
     let files =
         fs::read_dir(folder)?.map(|file| file.map(|file| file.path())).collect::<io::Result<Vec<_>>>()?;
-    let newest = files.into_iter().filter(|file| file.extension().is_some_and(|end| end == "snapshot")).max();
+    let newest = files
+        .into_iter()
+        .filter(|file| file.extension().is_some_and(|extension| extension == "snapshot"))
+        .max();
     let Some(newest) = newest else { return Ok(()) };
     let mut bytes = fs::read(&newest)?;
     if let Some(last) = bytes.last_mut() {

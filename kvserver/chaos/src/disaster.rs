@@ -6,8 +6,9 @@ use crate::missed_writes::missed_writes;
 use crate::recording::ClientLog;
 use crate::servers::Clock;
 use crate::settle::{AppliedState, read};
-use crate::stage::Testbed;
-use crate::ticks::{RECOVERY_TIMEOUT, RunError, Ticker};
+use crate::testbed::Testbed;
+use crate::ticker::{RECOVERY_TIMEOUT, RunError, Ticker};
+use anyhow::{Result, anyhow};
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
 use raftlab_types::{Role, Server as Id};
@@ -22,10 +23,10 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// What was observed after the disks were lost.
 pub(crate) struct Disaster {
     /// When the last of these disks was lost, in nanoseconds since the clients started.
-    since: u64,
-    recovered: Option<Recovery>,
+    lost_at_ns: u64,
+    recovery: Option<Recovery>,
     /// What new clients observed in the recovered cluster.
-    pub(crate) after: Option<ClientLog>,
+    pub(crate) log_after: Option<ClientLog>,
 }
 
 /// What was observed during the recovery.
@@ -41,107 +42,108 @@ struct Recovery {
 }
 
 impl Disaster {
-    pub(crate) fn new(since: u64) -> Disaster {
-        Disaster { since, recovered: None, after: None }
+    pub(crate) fn new(lost_at_ns: u64) -> Disaster {
+        Disaster { lost_at_ns, recovery: None, log_after: None }
     }
 
     /// Recovers the cluster as described in the operators' manual: starts from the server with the most up-to-date log, and
     /// then lets the others join. Returns the new cluster's name; the inner error explains why the recovery failed.
     pub(crate) fn recover(
         &mut self,
-        stage: &mut Testbed,
-        ticks: &mut Ticker<'_>,
-    ) -> Result<Result<String, String>, RunError> {
+        testbed: &mut Testbed,
+        ticker: &mut Ticker<'_>,
+    ) -> Result<Result<String>, RunError> {
         let mut candidates = Vec::new();
-        for place in (0..stage.servers.len()).filter(|place| !stage.servers[*place].lost_data) {
-            let asked = query_server(stage, place, async |node| {
-                let status = node.status(context()).await.map_err(|why| why.to_string())?;
-                read(node).await.map(|held| (status, held))
+        for slot in (0..testbed.servers.len()).filter(|slot| !testbed.servers[*slot].lost_data) {
+            let response = query_server(testbed, slot, async |node| {
+                let status = node.status(context()).await.map_err(|error| anyhow!("{error}"))?;
+                read(node).await.map(|state| (status, state))
             });
-            match asked? {
-                Err(why) => {
-                    return Ok(Err(format!(
-                        "cannot read the state of {}: {why}",
-                        stage.servers[place].name()
-                    )));
-                }
-                Ok((status, held)) => candidates.push((place, status, held)),
+            let name = testbed.servers[slot].name();
+            match response? {
+                Err(error) => return Ok(Err(error.context(format!("cannot read the state of {name}")))),
+                Ok((status, state)) => candidates.push((slot, status, state)),
             }
         }
-        let slow = stage.shut_down_all()?;
-        if !slow.is_empty() {
-            return Ok(Err(slow.join("; ")));
+        let slow_shutdowns = testbed.shut_down_all()?;
+        if !slow_shutdowns.is_empty() {
+            return Ok(Err(anyhow!(slow_shutdowns.join("; "))));
         }
         let mut ranked = Vec::new();
-        for (place, status, held) in candidates {
-            match stage.servers[place].last_entry(&stage.common)? {
-                Ok(last) => ranked.push((last, place, status, held)),
+        for (slot, status, state) in candidates {
+            match testbed.servers[slot].last_entry(&testbed.settings)? {
+                Ok(last_entry) => ranked.push((last_entry, slot, status, state)),
                 Err(error) => return Ok(Err(error)),
             }
         }
-        let Some((_, survivor, status, held)) = ranked.into_iter().max_by_key(|(last, ..)| *last) else {
-            return Ok(Err("no server has an intact disk".to_owned()));
+        let Some((_, survivor, status, state)) =
+            ranked.into_iter().max_by_key(|(last_entry, ..)| *last_entry)
+        else {
+            return Ok(Err(anyhow!("no server has an intact disk")));
         };
-        let more = status.last_index.saturating_sub(held.0);
+        let unapplied = status.last_index.saturating_sub(state.0);
         // The trace checker supports only one cluster.
-        stage.common.traced = false;
-        let said = match stage.servers[survivor].recover(&stage.common)? {
-            Ok(said) => said,
-            Err(why) => return Ok(Err(why)),
+        testbed.settings.traced = false;
+        let output = match testbed.servers[survivor].recover(&testbed.settings)? {
+            Ok(output) => output,
+            Err(error) => return Ok(Err(error)),
         };
-        stage.servers[survivor].start(&stage.common, Clock::Usual)?;
-        let Some(name) = wait_for_leader(stage, survivor, ticks)? else {
-            return Ok(Err(format!(
+        testbed.servers[survivor].start(&testbed.settings, Clock::Usual)?;
+        let Some(name) = wait_for_leader(testbed, survivor, ticker)? else {
+            return Ok(Err(anyhow!(
                 "{} did not become leader within {} s",
-                stage.servers[survivor].name(),
+                testbed.servers[survivor].name(),
                 RECOVERY_TIMEOUT.as_secs()
             )));
         };
-        let others: Vec<usize> = (0..stage.servers.len()).filter(|place| *place != survivor).collect();
-        let old = try_rejoin(stage, others[0], ticks)?;
-        stage.replace(&others, false)?;
-        self.recovered = Some(Recovery {
-            from: stage.servers[survivor].id,
-            survivor_state: (held, more),
-            output: said,
-            old_member: old,
+        let others: Vec<usize> = (0..testbed.servers.len()).filter(|slot| *slot != survivor).collect();
+        let old_member = try_rejoin(testbed, others[0], ticker)?;
+        testbed.replace(&others, false)?;
+        self.recovery = Some(Recovery {
+            from: testbed.servers[survivor].id,
+            survivor_state: (state, unapplied),
+            output,
+            old_member,
         });
         Ok(Ok(name))
     }
 
-    /// Checks the loss and the recovery. `left` is the data in the recovered cluster.
-    pub(crate) fn judge(&self, before: &ClientLog, left: Option<&BTreeMap<String, String>>) -> Vec<Finding> {
-        let mut findings = check_linearizable(&before.history, None, "");
-        findings.push(self.check_unavailable(before));
-        if let (Some(recovered), Some(left)) = (&self.recovered, left) {
+    /// Checks the loss and the recovery. `final_data` is the data in the recovered cluster.
+    pub(crate) fn judge(
+        &self,
+        log_before: &ClientLog,
+        final_data: Option<&BTreeMap<String, String>>,
+    ) -> Vec<Finding> {
+        let mut findings = check_linearizable(&log_before.history, None, "");
+        findings.push(self.check_unavailable(log_before));
+        if let (Some(recovery), Some(final_data)) = (&self.recovery, final_data) {
             findings.extend([
-                recovered.check_data_kept(left),
-                recovered.check_loss_warning(before, left),
-                recovered.check_old_member_rejected(),
+                recovery.check_data_kept(final_data),
+                recovery.check_loss_warning(log_before, final_data),
+                recovery.check_old_member_rejected(),
             ]);
         }
-        findings.extend(
-            self.after
-                .iter()
-                .flat_map(|after| check_linearizable(&after.history, left, " of the recovered cluster")),
-        );
+        findings.extend(self.log_after.iter().flat_map(|log_after| {
+            check_linearizable(&log_after.history, final_data, " of the recovered cluster")
+        }));
         findings
     }
 
     /// Checks that no operation succeeded without a majority.
-    fn check_unavailable(&self, before: &ClientLog) -> Finding {
-        let asked: Vec<_> = before.took.iter().filter(|took| took.from > self.since).collect();
-        match asked.iter().filter(|took| took.done).count() {
-            0 if asked.is_empty() => {
+    fn check_unavailable(&self, log_before: &ClientLog) -> Finding {
+        let attempts: Vec<_> =
+            log_before.timings.iter().filter(|timing| timing.from > self.lost_at_ns).collect();
+        match attempts.iter().filter(|timing| timing.succeeded).count() {
+            0 if attempts.is_empty() => {
                 Finding::inconclusive("no operation was attempted after a majority lost its disks")
             }
             0 => Finding::passed(format!(
                 "the cluster stopped serving after a majority lost its disks: none of {} operations succeeded",
-                asked.len()
+                attempts.len()
             )),
-            done => Finding::failed(
+            successes => Finding::failed(
                 format!(
-                    "the cluster kept serving after a majority lost its disks: {done} operations succeeded as if \
+                    "the cluster kept serving after a majority lost its disks: {successes} operations succeeded as if \
                      nothing had been lost"
                 ),
                 "",
@@ -153,13 +155,14 @@ impl Disaster {
 impl Recovery {
     /// Checks that everything the server had applied still exists. Each unapplied entry in its log may have changed one
     /// key, or both keys of a transaction.
-    fn check_data_kept(&self, left: &BTreeMap<String, String>) -> Finding {
-        let Recovery { from, survivor_state: ((index, had), more), .. } = self;
-        let changed: Vec<&String> = had.keys().filter(|key| left.get(*key) != had.get(*key)).collect();
-        if fewest_writes(&changed) <= *more {
+    fn check_data_kept(&self, final_data: &BTreeMap<String, String>) -> Finding {
+        let Recovery { from, survivor_state: ((index, survivor_data), unapplied), .. } = self;
+        let changed: Vec<&String> =
+            survivor_data.keys().filter(|key| final_data.get(*key) != survivor_data.get(*key)).collect();
+        if fewest_writes(&changed) <= *unapplied {
             Finding::passed(format!(
                 "all of {from}'s data was recovered: {} keys as of entry {index}",
-                had.len()
+                survivor_data.len()
             ))
         } else {
             let changed: Vec<&str> = changed.into_iter().map(String::as_str).collect();
@@ -171,36 +174,40 @@ impl Recovery {
     }
 
     /// Checks that the operator was warned about possible data loss, if there was any.
-    fn check_loss_warning(&self, before: &ClientLog, left: &BTreeMap<String, String>) -> Finding {
-        let mut history = before.history.clone();
-        append_final_reads(&mut history, left);
-        let why = match check(&history, Budget::default()) {
+    fn check_loss_warning(&self, log_before: &ClientLog, final_data: &BTreeMap<String, String>) -> Finding {
+        let mut history = log_before.history.clone();
+        append_final_reads(&mut history, final_data);
+        let details = match check(&history, Budget::default()) {
             Verdict::Linearizable { .. } => {
                 return Finding::passed("no acknowledged write is missing from the recovered cluster");
             }
-            Verdict::Unknown(why) => {
+            Verdict::Unknown(details) => {
                 return Finding::inconclusive(format!(
-                    "cannot determine whether data is missing from the recovered cluster: {why}"
+                    "cannot determine whether data is missing from the recovered cluster: {details}"
                 ));
             }
-            Verdict::Violation(why) => missed_writes(&history).map_or(why.sentence, |(_, first)| first),
+            Verdict::Violation(details) => {
+                missed_writes(&history).map_or(details.sentence, |(_, first)| first)
+            }
         };
         if self.output.contains("missing") {
             Finding::passed(format!(
-                "writes are missing from the recovered cluster, as `kvserver recover` had warned: {why}"
+                "writes are missing from the recovered cluster, as `kvserver recover` had warned: {details}"
             ))
         } else {
-            let sentence = format!(
-                "writes are missing from the recovered cluster, but `kvserver recover` did not warn about it: {why}"
+            let message = format!(
+                "writes are missing from the recovered cluster, but `kvserver recover` did not warn about it: {details}"
             );
-            Finding::failed(sentence, &*self.output)
+            Finding::failed(message, &*self.output)
         }
     }
 
     fn check_old_member_rejected(&self) -> Finding {
         match &self.old_member {
             (id, None) => Finding::passed(format!("{id} came back with its old disk and was not admitted")),
-            (id, Some(what)) => Finding::failed(format!("{id} came back with its old disk, and {what}"), ""),
+            (id, Some(behavior)) => {
+                Finding::failed(format!("{id} came back with its old disk, and {behavior}"), "")
+            }
         }
     }
 }
@@ -217,33 +224,33 @@ fn fewest_writes(keys: &[&String]) -> u64 {
 
 /// Sends a request to the server in a slot, from the clients' host.
 fn query_server<T: Send>(
-    stage: &Testbed,
-    place: usize,
-    question: impl AsyncFnOnce(&NodeClient) -> T + Send,
+    testbed: &Testbed,
+    slot: usize,
+    call: impl AsyncFnOnce(&NodeClient) -> T + Send,
 ) -> io::Result<T> {
-    let address = stage.network.servers[place].to_string();
-    let ask = || {
+    let address = testbed.network.servers[slot].to_string();
+    let send = || {
         labrpc::real::run(async {
             let options = Options { timeout: Duration::from_secs(1), ..Options::default() };
-            question(&Cluster::new(vec![address], options).nodes()[0].1).await
+            call(&Cluster::new(vec![address], options).nodes()[0].1).await
         })
     };
-    match stage.network.host(stage.servers.len()) {
-        Some(host) => host.run(ask),
-        None => ask(),
+    match testbed.network.host(testbed.servers.len()) {
+        Some(host) => host.run(send),
+        None => send(),
     }
 }
 
 /// Waits until the server in this slot is the leader, and returns the name of its cluster.
 fn wait_for_leader(
-    stage: &Testbed,
-    place: usize,
-    ticks: &mut Ticker<'_>,
+    testbed: &Testbed,
+    slot: usize,
+    ticker: &mut Ticker<'_>,
 ) -> Result<Option<String>, RunError> {
-    let since = Instant::now();
-    while since.elapsed() < RECOVERY_TIMEOUT {
-        ticks.next()?;
-        match query_server(stage, place, async |node| node.status(context()).await.ok())? {
+    let start = Instant::now();
+    while start.elapsed() < RECOVERY_TIMEOUT {
+        ticker.next()?;
+        match query_server(testbed, slot, async |node| node.status(context()).await.ok())? {
             Some(status) if status.role == Role::Leader && status.ready => return Ok(Some(status.cluster)),
             _ => {}
         }
@@ -253,20 +260,20 @@ fn wait_for_leader(
 
 /// Starts a server with the data that it had before its disk was lost. Returns what it did if it was admitted.
 fn try_rejoin(
-    stage: &mut Testbed,
-    place: usize,
-    ticks: &mut Ticker<'_>,
+    testbed: &mut Testbed,
+    slot: usize,
+    ticker: &mut Ticker<'_>,
 ) -> Result<(Id, Option<String>), RunError> {
-    let server = &mut stage.servers[place];
+    let server = &mut testbed.servers[slot];
     let id = server.id;
     if server.lost_data {
-        server.restore_disk(&stage.common)?;
+        server.restore_disk(&testbed.settings)?;
     }
-    server.start(&stage.common, Clock::Usual)?;
-    let since = Instant::now();
-    while since.elapsed() < REJOIN_TIMEOUT {
-        ticks.next()?;
-        let status = query_server(stage, place, async |node| node.status(context()).await.ok())?;
+    server.start(&testbed.settings, Clock::Usual)?;
+    let start = Instant::now();
+    while start.elapsed() < REJOIN_TIMEOUT {
+        ticker.next()?;
+        let status = query_server(testbed, slot, async |node| node.status(context()).await.ok())?;
         if let Some(leader) = status.and_then(|status| status.leader) {
             return Ok((id, Some(format!("it follows {leader}"))));
         }

@@ -31,32 +31,32 @@ pub(crate) struct DiskThrottle {
 impl DiskThrottle {
     /// Creates a cgroup for the disk that contains this folder.
     pub(crate) fn new(folder: &Path) -> io::Result<DiskThrottle> {
-        let number = folder.metadata()?.dev();
+        let device_id = folder.metadata()?.dev();
         // Extract the device numbers the same way the C library does.
-        let (major, minor) =
-            (number >> 8 & 0xfff | number >> 32 & !0xfff, number & 0xff | number >> 12 & !0xff);
+        let major = device_id >> 8 & 0xfff | device_id >> 32 & !0xfff;
+        let minor = device_id & 0xff | device_id >> 12 & !0xff;
         let device = Path::new("/sys/dev/block").join(format!("{major}:{minor}")).canonicalize()?;
         // Only whole disks can be throttled, not partitions.
-        let whole =
+        let whole_disk =
             if device.join("partition").exists() { device.parent().unwrap_or(&device) } else { &device };
-        let disk = fs::read_to_string(whole.join("dev"))?.trim().to_owned();
+        let disk = fs::read_to_string(whole_disk.join("dev"))?.trim().to_owned();
         remove_old_groups();
         let group = Path::new(CGROUP_ROOT).join(format!("{CGROUP_PREFIX}{}", std::process::id()));
         match fs::create_dir(&group) {
-            Err(why) if why.kind() != ErrorKind::AlreadyExists => return Err(why),
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }
-        let brake = DiskThrottle { group, disk };
-        brake.limit(0).map(|()| brake)
+        let throttle = DiskThrottle { group, disk };
+        throttle.limit(0).map(|()| throttle)
     }
 
-    fn limit(&self, writes_a_second: u64) -> io::Result<()> {
-        fs::write(self.group.join(WRITE_IOPS_FILE), format!("{} {writes_a_second}", self.disk))
+    fn limit(&self, writes_per_second: u64) -> io::Result<()> {
+        fs::write(self.group.join(WRITE_IOPS_FILE), format!("{} {writes_per_second}", self.disk))
     }
 
     /// Limits `process` to the given number of writes per second.
-    pub(crate) fn throttle(&self, process: u32, writes_a_second: u64) -> io::Result<()> {
-        self.limit(writes_a_second)?;
+    pub(crate) fn throttle(&self, process: u32, writes_per_second: u64) -> io::Result<()> {
+        self.limit(writes_per_second)?;
         fs::write(self.group.join("cgroup.procs"), process.to_string())
     }
 
@@ -77,8 +77,8 @@ impl Drop for DiskThrottle {
 fn remove_old_groups() {
     for entry in fs::read_dir(CGROUP_ROOT).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let made_by = name.to_str().and_then(|name| name.strip_prefix(CGROUP_PREFIX));
-        if made_by.is_some_and(|process| !Path::new("/proc").join(process).exists()) {
+        let creator = name.to_str().and_then(|name| name.strip_prefix(CGROUP_PREFIX));
+        if creator.is_some_and(|process| !Path::new("/proc").join(process).exists()) {
             // An empty cgroup is harmless.
             let _ = fs::remove_dir(entry.path());
         }
@@ -96,8 +96,8 @@ pub fn unshare_mounts() -> io::Result<()> {
 }
 
 fn mount(arguments: &[&str]) -> io::Result<()> {
-    let done = Command::new("mount").args(arguments).stderr(Stdio::null()).status()?;
-    if done.success() {
+    let status = Command::new("mount").args(arguments).stderr(Stdio::null()).status()?;
+    if status.success() {
         Ok(())
     } else {
         Err(io::Error::other(format!("cannot mount {}", arguments.join(" "))))
@@ -105,7 +105,9 @@ fn mount(arguments: &[&str]) -> io::Result<()> {
 }
 
 /// A small file system.
-pub struct SmallDisk(PathBuf);
+pub struct SmallDisk {
+    folder: PathBuf,
+}
 
 impl SmallDisk {
     /// Mounts a small file system on this folder. [`unshare_mounts`] must have been called first.
@@ -113,21 +115,22 @@ impl SmallDisk {
         fs::create_dir_all(folder)?;
         let path = folder.to_str().ok_or_else(|| io::Error::other("the folder's name is not valid UTF-8"))?;
         mount(&["-t", "tmpfs", "-o", &format!("size={SMALL_DISK_SIZE}"), "raftlab-chaos", path])?;
-        Ok(SmallDisk(folder.to_owned()))
+        Ok(SmallDisk { folder: folder.to_owned() })
     }
 
     fn ballast(&self) -> PathBuf {
-        self.0.join("ballast")
+        self.folder.join("ballast")
     }
 
     /// Uses up all remaining space.
     pub fn fill(&self) -> io::Result<()> {
-        let (mut ballast, piece) = (File::create(self.ballast())?, vec![0; 64 << 10]);
+        let mut ballast = File::create(self.ballast())?;
+        let chunk = vec![0; 64 << 10];
         loop {
-            match ballast.write(&piece) {
+            match ballast.write(&chunk) {
                 Ok(1..) => {}
-                Err(why) if why.kind() == ErrorKind::StorageFull => return Ok(()),
-                Err(why) => return Err(why),
+                Err(error) if error.kind() == ErrorKind::StorageFull => return Ok(()),
+                Err(error) => return Err(error),
                 Ok(0) => return Ok(()),
             }
         }
@@ -136,7 +139,7 @@ impl SmallDisk {
     /// Frees the space again.
     pub fn clear(&self) -> io::Result<()> {
         match fs::remove_file(self.ballast()) {
-            Err(why) if why.kind() == ErrorKind::NotFound => Ok(()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             other => other,
         }
     }
@@ -145,11 +148,11 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // Keep a copy, because the contents may still be needed. The copy is sparse, so zeros take no space.
-        let kept = self.0.with_extension("kept");
+        let copy = self.folder.with_extension("kept");
         let _ = self.clear();
-        let _ = Command::new("cp").args(["-r", "--sparse=always"]).arg(&self.0).arg(&kept).status();
-        if Command::new("umount").arg(&self.0).status().is_ok_and(|status| status.success()) {
-            let _ = fs::remove_dir(&self.0).and_then(|()| fs::rename(&kept, &self.0));
+        let _ = Command::new("cp").args(["-r", "--sparse=always"]).arg(&self.folder).arg(&copy).status();
+        if Command::new("umount").arg(&self.folder).status().is_ok_and(|status| status.success()) {
+            let _ = fs::remove_dir(&self.folder).and_then(|()| fs::rename(&copy, &self.folder));
         }
     }
 }

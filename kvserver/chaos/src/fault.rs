@@ -6,13 +6,11 @@
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use serde::Serialize;
 use std::fmt;
 use std::time::Duration;
 
 /// A kind of fault. These descriptions appear in `--help`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
 pub enum Kind {
     /// Kill a server's process and restart it; sometimes all of them at once.
     Kill,
@@ -56,52 +54,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All kinds.
-    pub const ALL: [Kind; 18] = [
-        Kind::Kill,
-        Kind::Vanish,
-        Kind::Pause,
-        Kind::Cut,
-        Kind::OneWay,
-        Kind::Delay,
-        Kind::Loss,
-        Kind::SlowLine,
-        Kind::SlowDisk,
-        Kind::FullDisk,
-        Kind::Clock,
-        Kind::Rolling,
-        Kind::Members,
-        Kind::LostDisk,
-        Kind::CopiedFolder,
-        Kind::OutdatedCopy,
-        Kind::DamagedSnapshot,
-        Kind::LostMajority,
-    ];
-
-    /// Returns the name used on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            Kind::Kill => "kill",
-            Kind::Vanish => "vanish",
-            Kind::Pause => "pause",
-            Kind::Cut => "cut",
-            Kind::OneWay => "one-way",
-            Kind::Delay => "delay",
-            Kind::Loss => "loss",
-            Kind::SlowLine => "slow-line",
-            Kind::SlowDisk => "slow-disk",
-            Kind::FullDisk => "full-disk",
-            Kind::Clock => "clock",
-            Kind::Rolling => "rolling",
-            Kind::Members => "members",
-            Kind::LostDisk => "lost-disk",
-            Kind::CopiedFolder => "copied-folder",
-            Kind::OutdatedCopy => "outdated-copy",
-            Kind::DamagedSnapshot => "damaged-snapshot",
-            Kind::LostMajority => "lost-majority",
-        }
-    }
-
     /// Picks a duration in milliseconds for this kind of fault, given the number of servers.
     fn random_duration_ms(self, servers: u8, random: &mut Pcg64Mcg) -> u64 {
         match self {
@@ -125,13 +77,12 @@ const RECOVERY_MS: u64 = 3_000;
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        f.write_str(self.to_possible_value().expect("no kind is hidden").get_name())
     }
 }
 
 /// The target of a fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// The leader at the start of the fault.
     Leader,
@@ -140,16 +91,16 @@ pub enum Target {
 }
 
 /// A fault in the schedule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
     /// The kind of fault.
     pub kind: Kind,
     /// The server that the fault targets.
-    pub whom: Target,
+    pub target: Target,
     /// When it starts, in milliseconds since the clients started.
     pub at_ms: u64,
     /// Its duration in milliseconds.
-    pub lasts_ms: u64,
+    pub duration_ms: u64,
     /// A random number that determines further details, such as the percentage of lost packets.
     pub draw: u64,
 }
@@ -157,7 +108,7 @@ pub struct PlannedFault {
 impl PlannedFault {
     /// Returns when it ends, in milliseconds since the clients started.
     pub fn ends_ms(&self) -> u64 {
-        self.at_ms + self.lasts_ms
+        self.at_ms + self.duration_ms
     }
 }
 
@@ -171,37 +122,40 @@ pub(crate) fn cool_down(time: Duration) -> Duration {
 pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<PlannedFault> {
     let mut random = Pcg64Mcg::seed_from_u64(seed);
     let mut end = time.saturating_sub(cool_down(time)).as_millis() as u64;
-    let last = kinds.contains(&Kind::LostMajority).then(|| {
-        let lasts_ms = Kind::LostMajority.random_duration_ms(servers, &mut random);
-        let at_ms = end.saturating_sub(lasts_ms).max(WARM_UP_MS);
+    let last_fault = kinds.contains(&Kind::LostMajority).then(|| {
+        let duration_ms = Kind::LostMajority.random_duration_ms(servers, &mut random);
+        let at_ms = end.saturating_sub(duration_ms).max(WARM_UP_MS);
         end = at_ms.saturating_sub(RECOVERY_MS);
-        let whom = Target::Server(random.random_range(0..servers));
-        PlannedFault { kind: Kind::LostMajority, whom, at_ms, lasts_ms, draw: random.random() }
+        let target = Target::Server(random.random_range(0..servers));
+        PlannedFault { kind: Kind::LostMajority, target, at_ms, duration_ms, draw: random.random() }
     });
     let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
-    let (mut planned, mut bag, mut at_ms) = (Vec::new(), Vec::new(), WARM_UP_MS);
+    let mut planned = Vec::new();
+    let mut remaining_kinds = Vec::new();
+    let mut at_ms = WARM_UP_MS;
     // Towards the end, kinds that would take too long are skipped, because a shorter one may fit.
     let mut misses = 0;
     while !kinds.is_empty() && at_ms < end && misses < kinds.len() {
-        if bag.is_empty() {
-            bag.clone_from(&kinds);
+        if remaining_kinds.is_empty() {
+            remaining_kinds.clone_from(&kinds);
         }
-        let kind = bag.swap_remove(random.random_range(0..bag.len()));
-        let lasts_ms = kind.random_duration_ms(servers, &mut random);
-        let leader = random.random_range(0..2) == 0;
-        let whom = if leader { Target::Leader } else { Target::Server(random.random_range(0..servers)) };
+        let kind = remaining_kinds.swap_remove(random.random_range(0..remaining_kinds.len()));
+        let duration_ms = kind.random_duration_ms(servers, &mut random);
+        let hits_leader = random.random_range(0..2) == 0;
+        let target =
+            if hits_leader { Target::Leader } else { Target::Server(random.random_range(0..servers)) };
         let draw = random.random();
-        if at_ms + lasts_ms > end {
+        if at_ms + duration_ms > end {
             misses += 1;
             continue;
         }
         misses = 0;
-        planned.push(PlannedFault { kind, whom, at_ms, lasts_ms, draw });
+        planned.push(PlannedFault { kind, target, at_ms, duration_ms, draw });
         // One fault in four overlaps the next.
         let overlaps = random.random_range(0..4) == 0;
-        at_ms += if overlaps { lasts_ms / 2 } else { lasts_ms + random.random_range(300..2_000) };
+        at_ms += if overlaps { duration_ms / 2 } else { duration_ms + random.random_range(300..2_000) };
     }
-    planned.extend(last);
+    planned.extend(last_fault);
     planned
 }
 
@@ -211,20 +165,19 @@ mod tests {
 
     #[test]
     fn each_kind_parses_from_its_printed_name() {
-        assert_eq!(Kind::ALL, Kind::value_variants());
-        for kind in Kind::ALL {
-            assert_eq!(Kind::from_str(kind.name(), false), Ok(kind));
+        for &kind in Kind::value_variants() {
+            assert_eq!(Kind::from_str(&kind.to_string(), false), Ok(kind));
         }
     }
 
     #[test]
     fn the_seed_determines_the_schedule_and_the_end_has_no_faults() {
         let time = Duration::from_secs(90);
-        let all = schedule(7, time, 3, &Kind::ALL);
-        assert_eq!(all, schedule(7, time, 3, &Kind::ALL));
-        assert_ne!(all, schedule(8, time, 3, &Kind::ALL));
-        assert!(all.len() >= Kind::ALL.len(), "{} faults", all.len());
-        assert!(all.iter().all(|fault| fault.ends_ms() <= 80_000));
+        let faults = schedule(7, time, 3, Kind::value_variants());
+        assert_eq!(faults, schedule(7, time, 3, Kind::value_variants()));
+        assert_ne!(faults, schedule(8, time, 3, Kind::value_variants()));
+        assert!(faults.len() >= Kind::value_variants().len(), "{} faults", faults.len());
+        assert!(faults.iter().all(|fault| fault.ends_ms() <= 80_000));
     }
 
     #[test]

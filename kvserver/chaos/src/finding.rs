@@ -1,7 +1,6 @@
 //! The result of a check, and the linearizability check that applies to every history.
 
 use crate::missed_writes::missed_writes;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::linear::{Budget, History, Verdict, check};
 use tracecheck::schema::{KvCall, KvOutcome};
@@ -10,76 +9,75 @@ use tracecheck::schema::{KvCall, KvOutcome};
 const WIDTH: usize = 100;
 
 /// The result of a check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase", tag = "verdict")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// The check passed.
     Passed {
         /// What was checked.
-        sentence: String,
+        message: String,
     },
     /// The check failed.
     Failed {
         /// What happened.
-        sentence: String,
+        message: String,
         /// The events that prove it.
         proof: String,
     },
     /// Something took longer than allowed. On a busy machine, this can happen even to correct servers.
     TimedOut {
         /// What took too long.
-        sentence: String,
+        message: String,
     },
     /// The check was inconclusive.
     Inconclusive {
         /// The reason.
-        sentence: String,
+        message: String,
     },
 }
 
 impl Finding {
-    pub(crate) fn passed(sentence: impl Into<String>) -> Finding {
-        Finding::Passed { sentence: sentence.into() }
+    pub(crate) fn passed(message: impl Into<String>) -> Finding {
+        Finding::Passed { message: message.into() }
     }
 
-    pub(crate) fn failed(sentence: impl Into<String>, proof: impl Into<String>) -> Finding {
-        Finding::Failed { sentence: sentence.into(), proof: proof.into() }
+    pub(crate) fn failed(message: impl Into<String>, proof: impl Into<String>) -> Finding {
+        Finding::Failed { message: message.into(), proof: proof.into() }
     }
 
-    pub(crate) fn inconclusive(sentence: impl Into<String>) -> Finding {
-        Finding::Inconclusive { sentence: sentence.into() }
+    pub(crate) fn inconclusive(message: impl Into<String>) -> Finding {
+        Finding::Inconclusive { message: message.into() }
     }
 }
 
 /// Checks that the history observed by a cluster's clients is linearizable, including the final read of every key if
 /// available.
 pub(crate) fn check_linearizable(
-    seen: &History,
-    last: Option<&BTreeMap<String, String>>,
-    of: &str,
+    observed: &History,
+    final_data: Option<&BTreeMap<String, String>>,
+    qualifier: &str,
 ) -> Vec<Finding> {
-    let mut history = seen.clone();
-    last.into_iter().for_each(|last| append_final_reads(&mut history, last));
-    let included = if last.is_some() { ", including the final read of every key" } else { "" };
+    let mut history = observed.clone();
+    final_data.into_iter().for_each(|final_data| append_final_reads(&mut history, final_data));
+    let suffix = if final_data.is_some() { ", including the final read of every key" } else { "" };
     match check(&history, Budget::default()) {
         _ if !history.has_success() => {
             vec![Finding::inconclusive("no operation succeeded, so nothing was tested")]
         }
         Verdict::Linearizable { operations, keys, .. } => vec![Finding::passed(format!(
-            "no acknowledged write was lost: the history of all clients{of} is linearizable{included} ({operations} \
+            "no acknowledged write was lost: the history of all clients{qualifier} is linearizable{suffix} ({operations} \
              operations on {keys} keys)"
         ))],
-        Verdict::Violation(why) => {
-            let denied = missed_writes(&history).map(|(times, first)| {
-                Finding::failed(format!("{times} reads missed acknowledged writes: {first}"), "")
+        Verdict::Violation(explanation) => {
+            let missed = missed_writes(&history).map(|(count, first)| {
+                Finding::failed(format!("{count} reads missed acknowledged writes: {first}"), "")
             });
-            let sentence = format!("not linearizable: {}", why.sentence);
-            let proof = why.picture(WIDTH) + "\n" + &why.nearest(WIDTH);
-            denied.into_iter().chain([Finding::failed(sentence, proof)]).collect()
+            let message = format!("not linearizable: {}", explanation.sentence);
+            let proof = explanation.picture(WIDTH) + "\n" + &explanation.nearest(WIDTH);
+            missed.into_iter().chain([Finding::failed(message, proof)]).collect()
         }
-        Verdict::Unknown(why) => vec![Finding::inconclusive(format!(
+        Verdict::Unknown(explanation) => vec![Finding::inconclusive(format!(
             "cannot determine whether the history is \
-            linearizable: {why}"
+            linearizable: {explanation}"
         ))],
     }
 }
@@ -87,7 +85,7 @@ pub(crate) fn check_linearizable(
 /// Appends a final read of every key, issued after all other operations.
 pub(crate) fn append_final_reads(history: &mut History, state: &BTreeMap<String, String>) {
     let operations = (0..history.len()).filter_map(|index| history.get(index));
-    let keys: BTreeSet<String> = operations.map(|it| it.call.key().to_owned()).collect();
+    let keys: BTreeSet<String> = operations.map(|operation| operation.call.key().to_owned()).collect();
     for (number, key) in (0..).zip(keys) {
         let value = state.get(&key).cloned().unwrap_or_default();
         let read = history.invoke(u64::MAX, number, &KvCall::Get { key }, 0);

@@ -43,30 +43,30 @@ impl Host {
         Ok(setns(&*self.0, CloneFlags::CLONE_NEWNET)?)
     }
 
-    /// Runs `what` on this host.
-    pub fn run<T: Send>(&self, what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-        run_on_new_thread(|| self.enter().and_then(|()| what()))
+    /// Runs `task` on this host.
+    pub fn run<T: Send>(&self, task: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+        run_on_new_thread(|| self.enter().and_then(|()| task()))
     }
 
     /// Runs a program on this host with these commands as input.
     fn run_with_input(&self, program: &str, option: &str, commands: &str) -> io::Result<()> {
-        let failed = |why: &str| io::Error::other(format!("{program}: {why}"));
+        let program_error = |reason: &str| io::Error::other(format!("{program}: {reason}"));
         let mut command = Command::new(program);
         command.args([option, "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut running = self.run(|| command.spawn()).map_err(|why| failed(&why.to_string()))?;
+        let mut child = self.run(|| command.spawn()).map_err(|error| program_error(&error.to_string()))?;
         // If the program exits without reading its input, its error output explains why.
-        let read = running.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(commands.as_bytes()));
-        let output = running.wait_with_output()?;
+        let written = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(commands.as_bytes()));
+        let output = child.wait_with_output()?;
         if output.status.success() {
-            return read;
+            return written;
         }
-        Err(failed(String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("it failed")))
+        Err(program_error(String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("it failed")))
     }
 }
 
-/// Runs `what` in a separate thread.
-fn run_on_new_thread<T: Send>(what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    thread::scope(|scope| scope.spawn(what).join()).unwrap_or_else(|_| Err(io::Error::other("it panicked")))
+/// Runs `task` in a separate thread.
+fn run_on_new_thread<T: Send>(task: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    thread::scope(|scope| scope.spawn(task).join()).unwrap_or_else(|_| Err(io::Error::other("it panicked")))
 }
 
 /// Several hosts, and the switch between them.
@@ -81,20 +81,21 @@ impl Hosts {
         let switch = Host::new()?;
         switch.run_with_input("ip", "-batch", "link add switch type bridge\nlink set switch up\n")?;
         let host = |number: usize| {
-            let (host, address) = (Host::new()?, ip(number));
+            let host = Host::new()?;
+            let address = ip(number);
             let network = format!("/proc/{}/fd/{}", process::id(), host.0.as_raw_fd());
-            let joined = format!(
+            let link_commands = format!(
                 "link add h{number} type veth peer name wire netns {network}\n\
                  link set h{number} master switch up\n"
             );
-            switch.run_with_input("ip", "-batch", &joined)?;
+            switch.run_with_input("ip", "-batch", &link_commands)?;
             // Without the last line, the kernel would coalesce several packets, which would then be lost together.
-            let up = format!(
+            let setup_commands = format!(
                 "address add {address}/24 dev wire\n\
                  link set lo up\n\
                  link set wire up gso_max_segs 1\n"
             );
-            host.run_with_input("ip", "-batch", &up).map(|()| host)
+            host.run_with_input("ip", "-batch", &setup_commands).map(|()| host)
         };
         Ok(Hosts { hosts: (0..count).map(host).collect::<io::Result<_>>()?, switch })
     }
@@ -125,21 +126,21 @@ fn rules(conditions: &NetworkConditions, hosts: usize) -> String {
                      add table bridge conditions\n\
                      add chain bridge conditions ways { type filter hook forward priority 0; }\n"
         .to_owned();
-    let mut add = |way: &str, lost: &str| {
+    let mut add = |link: &str, lost: &str| {
         // Writing to a string cannot fail.
-        let _ = writeln!(rules, "add rule bridge conditions ways {way} {lost} drop");
+        let _ = writeln!(rules, "add rule bridge conditions ways {link} {lost} drop");
     };
     for (from, to) in (0..hosts).flat_map(|from| (0..hosts).map(move |to| (from, to))) {
         let Conditions { cut, lost, bytes_per_second, .. } = conditions.current(from, to);
-        let way = format!("iifname h{from} oifname h{to}");
+        let link = format!("iifname h{from} oifname h{to}");
         if cut {
-            add(&way, "");
+            add(&link, "");
         }
         if lost > 0 {
-            add(&way, &format!("numgen random mod 1000 < {lost}"));
+            add(&link, &format!("numgen random mod 1000 < {lost}"));
         }
         if bytes_per_second > 0 {
-            add(&way, &format!("limit rate over {bytes_per_second} bytes/second burst {BURST_BYTES} bytes"));
+            add(&link, &format!("limit rate over {bytes_per_second} bytes/second burst {BURST_BYTES} bytes"));
         }
     }
     rules

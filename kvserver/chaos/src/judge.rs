@@ -9,9 +9,8 @@ use crate::finding::{Finding, check_linearizable};
 use crate::recording::OperationTiming;
 use crate::run::{FinalState, InjectedFault, Plan, RunData};
 use crate::settle::Mismatch;
-use crate::ticks::RECOVERY_TIMEOUT;
+use crate::ticker::RECOVERY_TIMEOUT;
 use crate::traces;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ use std::time::Duration;
 const MAX_UNSCHEDULED: Duration = Duration::from_secs(2);
 
 /// The impact of one kind of fault on the clients.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct FaultImpact {
     /// How many faults of this kind happened.
     pub times: usize,
@@ -39,7 +38,7 @@ pub struct Report {
     /// Number of operations with an unknown outcome.
     pub unknown: usize,
     /// The impact on the clients, by fault kind.
-    pub impact: BTreeMap<&'static str, FaultImpact>,
+    pub impact: BTreeMap<String, FaultImpact>,
     /// For each slot: the current server's name, and the memory use in bytes at the start and at the end.
     pub memory: Vec<(String, u64, u64)>,
     /// The results of all checks.
@@ -47,23 +46,25 @@ pub struct Report {
 }
 
 /// Checks that all servers hold the same data, and became ready again in time.
-fn check_final_state(back: &FinalState, unscheduled: Duration) -> Vec<Finding> {
-    let FinalState { settled, recovery_time: after } = back;
+fn check_final_state(final_state: &FinalState, unscheduled: Duration) -> Vec<Finding> {
+    let FinalState { settled, recovery_time } = final_state;
     let mut findings = Vec::new();
-    if let Some((_, why)) = &settled.unread {
-        findings.push(Finding::inconclusive(format!("some keys could not be read at the end: {why}")));
+    if let Some(error) = &settled.read_error {
+        findings.push(Finding::inconclusive(format!("some keys could not be read at the end: {error}")));
     }
-    findings.extend(settled.store.iter().flat_map(|seen| seen.judge()));
+    findings.extend(settled.store.iter().flat_map(|observations| observations.judge()));
     findings.push(match &settled.state {
         Ok((index, state)) => {
             Finding::passed(format!("every server holds the same {} keys as of entry {index}", state.len()))
         }
-        Err(Mismatch::State(how)) => Finding::failed(format!("the servers' states differ: {how}"), ""),
-        Err(Mismatch::Lagging(how)) => Finding::inconclusive(format!(
-            "the servers did not converge on the same log entry in time: {how}"
+        Err(Mismatch::State(details)) => {
+            Finding::failed(format!("the servers' states differ: {details}"), "")
+        }
+        Err(Mismatch::Lagging(details)) => Finding::inconclusive(format!(
+            "the servers did not converge on the same log entry in time: {details}"
         )),
     });
-    findings.push(match after {
+    findings.push(match recovery_time {
         Some(time) => Finding::passed(format!(
             "every server was ready again {:.1} s after the last fault (limit: {} s)",
             time.as_secs_f64(),
@@ -76,7 +77,7 @@ fn check_final_state(back: &FinalState, unscheduled: Duration) -> Vec<Finding> {
             unscheduled.as_secs_f64()
         )),
         None => Finding::TimedOut {
-            sentence: format!(
+            message: format!(
                 "the cluster had not recovered {} s after the last fault",
                 RECOVERY_TIMEOUT.as_secs()
             ),
@@ -85,90 +86,90 @@ fn check_final_state(back: &FinalState, unscheduled: Duration) -> Vec<Finding> {
     findings
 }
 
-pub(crate) fn judge(plan: &Plan, played: RunData) -> Report {
-    let RunData {
-        recorded,
-        final_state: back,
-        disaster,
-        happened,
-        skipped: left_out,
-        failures: ended,
-        slow_shutdowns: slow,
-        unscheduled,
-        memory,
-        header,
-    } = played;
-    let state = back.as_ref().ok().and_then(|back| back.settled.state.as_ref().ok()).map(|(_, state)| state);
+pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
+    let RunData { recorded, final_state, disaster, injected, failures, .. } = data;
+    let state = final_state
+        .as_ref()
+        .ok()
+        .and_then(|final_state| final_state.settled.state.as_ref().ok())
+        .map(|(_, state)| state);
     let mut findings = match &disaster {
         None => check_linearizable(&recorded.history, state, ""),
         Some(disaster) => disaster.judge(&recorded, state),
     };
-    match &back {
-        Ok(back) => findings.extend(check_final_state(back, unscheduled)),
-        Err(why) => findings.push(Finding::failed(format!("cannot recover the cluster: {why}"), "")),
+    match &final_state {
+        Ok(final_state) => findings.extend(check_final_state(final_state, data.unscheduled)),
+        Err(error) => findings.push(Finding::failed(format!("cannot recover the cluster: {error:#}"), "")),
     }
     if disaster.is_none() && plan.faults.contains(&Kind::LostMajority) {
         findings.push(Finding::inconclusive(
             "the lost-majority fault was skipped because a server had not yet recovered from an earlier fault",
         ));
     }
-    findings.push(match ended.first() {
+    findings.push(match failures.first() {
         None => Finding::passed("no server failed"),
-        Some(first) => Finding::failed(format!("a server failed: {first}"), ended[1..].join("\n")),
+        Some(first) => Finding::failed(format!("a server failed: {first}"), failures[1..].join("\n")),
     });
-    findings.extend(slow.into_iter().map(|sentence| Finding::TimedOut { sentence }));
+    findings.extend(data.slow_shutdowns.into_iter().map(|message| Finding::TimedOut { message }));
     if plan.traced {
-        findings.extend(check_rules(plan, &header, &happened));
+        findings.extend(check_rules(plan, &data.header, &injected));
     }
-    let after = disaster.as_ref().and_then(|disaster| disaster.after.as_ref());
-    let all = [Some(&recorded), after].into_iter().flatten();
-    let unknown = all.clone().map(|recorded| recorded.unknown).sum();
-    let took: Vec<(u64, u64, bool)> = all
-        .flat_map(|recorded| &recorded.took)
-        .map(|OperationTiming { from, to, done }| (*from, *to, *done))
+    let recovered_log = disaster.as_ref().and_then(|disaster| disaster.log_after.as_ref());
+    let logs = [Some(&recorded), recovered_log].into_iter().flatten();
+    let unknown = logs.clone().map(|recorded| recorded.unknown).sum();
+    let timings: Vec<(u64, u64, bool)> = logs
+        .flat_map(|recorded| &recorded.timings)
+        .map(|OperationTiming { from, to, succeeded }| (*from, *to, *succeeded))
         .collect();
-    let felt = measure_impact(&happened, &took);
-    Report { faults: happened, skipped: left_out, timings: took, unknown, impact: felt, memory, findings }
+    let impact = measure_impact(&injected, &timings);
+    Report {
+        faults: injected,
+        skipped: data.skipped,
+        timings,
+        unknown,
+        impact,
+        memory: data.memory,
+        findings,
+    }
 }
 
 /// Checks the traces against the rules.
-fn check_rules(plan: &Plan, header: &labrpc::schema::Header, happened: &[InjectedFault]) -> Vec<Finding> {
-    let is_damaged = happened.iter().any(|fault| fault.kind == Kind::DamagedSnapshot);
-    let judged = match traces::judge(&plan.folder, header) {
-        Ok(judged) => judged,
-        Err(why) => return vec![Finding::inconclusive(format!("cannot check the traces: {why}"))],
+fn check_rules(plan: &Plan, header: &labrpc::schema::Header, injected: &[InjectedFault]) -> Vec<Finding> {
+    let is_damaged = injected.iter().any(|fault| fault.kind == Kind::DamagedSnapshot);
+    let results = match traces::judge(&plan.folder, header) {
+        Ok(results) => results,
+        Err(error) => return vec![Finding::inconclusive(format!("cannot check the traces: {error:#}"))],
     };
     let mut findings: Vec<Finding> =
-        judged.broken.into_iter().map(|(sentence, proof)| Finding::failed(sentence, proof)).collect();
+        results.broken.into_iter().map(|(message, proof)| Finding::failed(message, proof)).collect();
     // Rule L9 expects a disk to keep its data.
-    let open = judged.inconclusive.into_iter().filter(|why| !(is_damaged && why.starts_with("L9:")));
-    findings.extend(open.map(|why| Finding::inconclusive(format!("inconclusive rule {why}"))));
+    let inconclusive =
+        results.inconclusive.into_iter().filter(|reason| !(is_damaged && reason.starts_with("L9:")));
+    findings.extend(inconclusive.map(|reason| Finding::inconclusive(format!("inconclusive rule {reason}"))));
     if findings.is_empty() {
-        let (rules, times) = judged.held;
+        let (rules, checks) = results.held;
         findings.push(Finding::passed(format!(
-            "the traces satisfy all {rules} rules that this run exercised ({times} checks in total)"
+            "the traces satisfy all {rules} rules that this run exercised ({checks} checks in total)"
         )));
     }
     findings
 }
 
 /// Returns the longest time without a successful operation during each kind of fault, or shortly after it.
-fn measure_impact(
-    happened: &[InjectedFault],
-    took: &[(u64, u64, bool)],
-) -> BTreeMap<&'static str, FaultImpact> {
+fn measure_impact(injected: &[InjectedFault], timings: &[(u64, u64, bool)]) -> BTreeMap<String, FaultImpact> {
     const GRACE_PERIOD: Duration = Duration::from_secs(2);
-    let mut successes: Vec<u64> = took.iter().filter(|(_, _, done)| *done).map(|(_, to, _)| *to).collect();
+    let mut successes: Vec<u64> =
+        timings.iter().filter(|(_, _, succeeded)| *succeeded).map(|(_, to, _)| *to).collect();
     successes.sort_unstable();
-    let mut felt: BTreeMap<&'static str, FaultImpact> = BTreeMap::new();
-    for (index, fault) in happened.iter().enumerate() {
-        let next = happened.get(index + 1).map_or(Duration::MAX, |next| next.from);
+    let mut impact: BTreeMap<String, FaultImpact> = BTreeMap::new();
+    for (index, fault) in injected.iter().enumerate() {
+        let next = injected.get(index + 1).map_or(Duration::MAX, |next| next.from);
         let from = fault.from.as_nanos() as u64;
         let until = (fault.to + GRACE_PERIOD).min(next.max(fault.to)).as_nanos() as u64;
-        let inside = successes.partition_point(|at| *at <= from);
+        let first = successes.partition_point(|at| *at <= from);
         let mut last = from;
         let mut longest = 0;
-        for at in &successes[inside..] {
+        for at in &successes[first..] {
             longest = longest.max(at - last);
             last = *at;
             // An outage that started in this period counts in full.
@@ -176,11 +177,12 @@ fn measure_impact(
                 break;
             }
         }
-        let felt = felt.entry(fault.kind.name()).or_insert(FaultImpact { times: 0, longest_outage_ms: 0 });
-        felt.times += 1;
-        felt.longest_outage_ms = felt.longest_outage_ms.max(longest / 1_000_000);
+        let impact =
+            impact.entry(fault.kind.to_string()).or_insert(FaultImpact { times: 0, longest_outage_ms: 0 });
+        impact.times += 1;
+        impact.longest_outage_ms = impact.longest_outage_ms.max(longest / 1_000_000);
     }
-    felt
+    impact
 }
 
 #[cfg(test)]
@@ -188,47 +190,35 @@ mod tests {
     use super::*;
     use crate::recording::ClientLog;
     use crate::settle::FinalReads;
-    use labrpc::schema::{Durability, Header, RunId, SCHEMA};
     use tracecheck::linear::History;
     use tracecheck::schema::{KvCall, KvOutcome};
 
-    /// Returns a run in which a client writes `a` to key `k`, and every server ends up holding `held`.
-    fn sample_run(held: &str) -> RunData {
+    /// Returns a run in which a client writes `a` to key `k`, and every server ends up holding `value`.
+    fn sample_run(value: &str) -> RunData {
         let mut history = History::new();
         let put = KvCall::Put { key: "k".to_owned(), value: "a".to_owned() };
         history
             .invoke(1, 1, &put, 2)
             .and_then(|()| history.complete(1, 1, &KvOutcome::Done {}, 3))
             .expect("a history");
-        let run = RunId { name: String::new(), seed: 0 };
-        let (servers, voters, scripted) = (vec![], vec![], vec![]);
-        let kit = String::new();
         RunData {
-            recorded: ClientLog { history, took: vec![], unknown: 0 },
+            recorded: ClientLog { history, timings: vec![], unknown: 0 },
             final_state: Ok(FinalState {
                 settled: FinalReads {
                     store: None,
-                    unread: None,
-                    state: Ok((7, BTreeMap::from([("k".to_owned(), held.to_owned())]))),
+                    read_error: None,
+                    state: Ok((7, BTreeMap::from([("k".to_owned(), value.to_owned())]))),
                 },
                 recovery_time: Some(Duration::ZERO),
             }),
             disaster: None,
-            happened: vec![],
+            injected: vec![],
             skipped: 0,
             failures: vec![],
             slow_shutdowns: vec![],
             unscheduled: Duration::ZERO,
             memory: vec![],
-            header: Header {
-                schema: SCHEMA,
-                run,
-                kit,
-                servers,
-                voters,
-                scripted,
-                durability: Durability::Real,
-            },
+            header: traces::header("test", 3, 3),
         }
     }
 
@@ -246,28 +236,35 @@ mod tests {
             program: "nothing".into(),
             traced: false,
         };
-        let right = judge(&plan, sample_run("a"));
-        assert!(right.findings.iter().all(|finding| matches!(finding, Finding::Passed { .. })), "{right:?}");
-        let wrong = judge(&plan, sample_run(""));
-        let [Finding::Failed { sentence: denied, .. }, Finding::Failed { sentence, proof }, ..] =
-            &wrong.findings[..]
+        let intact = judge(&plan, sample_run("a"));
+        assert!(
+            intact.findings.iter().all(|finding| matches!(finding, Finding::Passed { .. })),
+            "{intact:?}"
+        );
+        let lossy = judge(&plan, sample_run(""));
+        let [Finding::Failed { message: missed, .. }, Finding::Failed { message, proof }, ..] =
+            &lossy.findings[..]
         else {
-            panic!("{wrong:?}")
+            panic!("{lossy:?}")
         };
-        assert!(denied.contains("missed acknowledged writes"), "{denied}");
-        assert!(sentence.contains("not linearizable") && proof.contains("put"), "{sentence}\n{proof}");
+        assert!(missed.contains("missed acknowledged writes"), "{missed}");
+        assert!(message.contains("not linearizable") && proof.contains("put"), "{message}\n{proof}");
     }
 
     #[test]
     fn an_interruption_belongs_to_the_fault_during_which_it_started() {
-        let second = |at: f64| Duration::from_secs_f64(at);
-        let fault =
-            |kind, from, to| InjectedFault { kind, text: String::new(), from: second(from), to: second(to) };
-        let happened = [fault(Kind::Kill, 1.0, 2.0), fault(Kind::Cut, 5.0, 6.0)];
-        let success = |at: f64| (0, second(at).as_nanos() as u64, true);
-        let took = [success(0.5), success(1.2), success(1.9), success(2.1), success(5.1), success(6.9)];
-        let felt = measure_impact(&happened, &took);
-        assert_eq!(felt["kill"].longest_outage_ms, 3000);
-        assert_eq!(felt["cut"].longest_outage_ms, 1800);
+        let seconds = |at: f64| Duration::from_secs_f64(at);
+        let fault = |kind, from, to| InjectedFault {
+            kind,
+            text: String::new(),
+            from: seconds(from),
+            to: seconds(to),
+        };
+        let injected = [fault(Kind::Kill, 1.0, 2.0), fault(Kind::Cut, 5.0, 6.0)];
+        let success = |at: f64| (0, seconds(at).as_nanos() as u64, true);
+        let timings = [success(0.5), success(1.2), success(1.9), success(2.1), success(5.1), success(6.9)];
+        let impact = measure_impact(&injected, &timings);
+        assert_eq!(impact["kill"].longest_outage_ms, 3000);
+        assert_eq!(impact["cut"].longest_outage_ms, 1800);
     }
 }

@@ -9,11 +9,11 @@
 use crate::conditions::Conditions;
 use crate::network::Network;
 use crate::traces::{self, RuleResults};
+use anyhow::{Context, Result, bail};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
 use labrpc::process::Process;
-use labrpc::schema::{Durability, Header, RunId, SCHEMA};
 use raftlab_types::KvCall;
 use raftlab_types::{Role, Server};
 use std::collections::BTreeMap;
@@ -62,7 +62,7 @@ pub struct Outcome {
     pub held: (usize, u64),
 }
 
-/// Runs a lesson in a new folder, with `program` as the server binary. `tell` receives a description of each step.
+/// Runs a lesson in a new folder, with `program` as the server binary. `on_step` receives a description of each step.
 ///
 /// # Errors
 /// Returns an error that names the step that failed.
@@ -71,42 +71,43 @@ pub fn run_lesson(
     program: &Path,
     cluster: &str,
     folder: &Path,
-    tell: &mut dyn FnMut(&str),
-) -> Result<Outcome, String> {
-    fs::create_dir_all(folder).map_err(|why| format!("cannot create {}: {why}", folder.display()))?;
-    let network = Network::open(5, false, 1).map_err(|why| format!("cannot set up the network: {why}"))?;
-    let (program, cluster, folder) = (program.to_owned(), cluster.to_owned(), folder.to_owned());
-    let mut room = LessonCluster { program, cluster, folder, network, running: BTreeMap::new(), tell };
+    on_step: &mut dyn FnMut(&str),
+) -> Result<Outcome> {
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let network = Network::open(5, false, 1).context("cannot set up the network")?;
+    let mut lesson_cluster =
+        LessonCluster { program, cluster, folder, network, running: BTreeMap::new(), on_step };
     let kept = match lesson {
-        Lesson::NoJoint => room.no_joint(),
-        Lesson::EarlyVote => room.early_vote(),
+        Lesson::NoJoint => lesson_cluster.no_joint(),
+        Lesson::EarlyVote => lesson_cluster.early_vote(),
     }?;
-    let RuleResults { broken, held, .. } = room.judge()?;
+    let RuleResults { broken, held, .. } = lesson_cluster.judge()?;
     Ok(Outcome { kept, broken, held })
 }
 
 /// The lesson's servers, indexed by number.
 struct LessonCluster<'a> {
-    program: PathBuf,
-    cluster: String,
-    folder: PathBuf,
+    program: &'a Path,
+    cluster: &'a str,
+    folder: &'a Path,
     network: Network,
     running: BTreeMap<u8, Process>,
-    tell: &'a mut dyn FnMut(&str),
+    on_step: &'a mut dyn FnMut(&str),
 }
 
 impl LessonCluster<'_> {
     /// s4 replaces s3. According to the old configuration, s2 and s3 are a majority; according to the new one, s1 and
     /// s4 are.
-    fn no_joint(&mut self) -> Result<bool, String> {
+    fn no_joint(&mut self) -> Result<bool> {
         self.bootstrap()?;
         self.narrate("s2 stops. Meanwhile, s4 replaces s3");
         self.power_off(&[2]);
         self.start(4, &["--cluster-replace=s3"])?;
-        self.wait("s4 to replace s3", |room| {
-            let status = room.status(1)?;
-            let votes = status.members.iter().filter(|member| member.votes).map(|member| member.server.0);
-            let is_done = votes.eq([1, 2, 4]) && status.commit_index == status.last_index && !status.changing;
+        self.wait("s4 to replace s3", |cluster| {
+            let status = cluster.status(1)?;
+            let voters = status.members.iter().filter(|member| member.votes).map(|member| member.server.0);
+            let is_done =
+                voters.eq([1, 2, 4]) && status.commit_index == status.last_index && !status.changing;
             is_done.then_some(())
         })?;
         self.write(1, "x")?;
@@ -115,8 +116,9 @@ impl LessonCluster<'_> {
         self.start(2, &[])?;
         match self.put(2, "y", "written", ELECTION_TIME) {
             Ok(()) => self.narrate("s2 and s3 elect a leader, which acknowledges y=written"),
-            Err(why) => self
-                .narrate(&format!("s2 and s3 cannot elect a leader, and the write to y is rejected: {why}")),
+            Err(error) => self.narrate(&format!(
+                "s2 and s3 cannot elect a leader, and the write to y is rejected: {error}"
+            )),
         }
         self.narrate("s1 and s4 restart");
         self.start(1, &[])?;
@@ -126,7 +128,7 @@ impl LessonCluster<'_> {
 
     /// s4 and s5 are being added, and have received nothing yet. Together with s3, they form a majority that lacks a
     /// write acknowledged by s1 and s2.
-    fn early_vote(&mut self) -> Result<bool, String> {
+    fn early_vote(&mut self) -> Result<bool> {
         self.bootstrap()?;
         self.narrate(
             "Some data is written to the cluster. s4 and s5 are added one at a time, over slow connections",
@@ -136,7 +138,7 @@ impl LessonCluster<'_> {
             self.put(1, &format!("page{number}"), &page, STEP_TIMEOUT)?;
         }
         let slow = Conditions { bytes_per_second: SLOW_BYTES_PER_SECOND, ..Conditions::default() };
-        self.network.begin(0, vec![(0, 3), (0, 4)], slow).map_err(|why| why.to_string())?;
+        self.network.begin(0, vec![(0, 3), (0, 4)], slow)?;
         self.add_stopped_learner(4, 1)?;
         // A new leader does not continue the previous leader's change, so s4 remains a learner, and s5 becomes one as
         // well.
@@ -147,21 +149,21 @@ impl LessonCluster<'_> {
         self.write(2, "x")?;
         self.narrate("s1 and s2 stop; s3, s4 and s5 restart with fast connections");
         self.power_off(&[1, 2]);
-        self.network.end(0).map_err(|why| why.to_string())?;
+        self.network.end(0)?;
         [3, 4, 5].into_iter().try_for_each(|server| self.start(server, &[]))?;
-        let since = Instant::now();
-        let leads =
-            |room: &LessonCluster<'_>| room.status(3).is_some_and(|status| status.role == Role::Leader);
-        while !leads(self) && since.elapsed() < ELECTION_TIME {
+        let start = Instant::now();
+        let s3_leads =
+            |cluster: &LessonCluster<'_>| cluster.status(3).is_some_and(|status| status.role == Role::Leader);
+        while !s3_leads(self) && start.elapsed() < ELECTION_TIME {
             thread::sleep(Duration::from_millis(20));
         }
-        if since.elapsed() < ELECTION_TIME {
+        if start.elapsed() < ELECTION_TIME {
             self.narrate("s4 and s5 elect s3, and receive its log");
             // From then on, they will not vote for a server that lacks s3's entries.
-            self.wait("s4 and s5 to receive s3's log", |room| {
-                let last = |server| Some(room.status(server)?.last_index);
-                let all = last(3)?;
-                (last(4)? >= all && last(5)? >= all).then_some(())
+            self.wait("s4 and s5 to receive s3's log", |cluster| {
+                let last_index = |server| Some(cluster.status(server)?.last_index);
+                let target = last_index(3)?;
+                (last_index(4)? >= target && last_index(5)? >= target).then_some(())
             })?;
         } else {
             self.narrate("No leader is elected, because s4 and s5 cannot vote yet");
@@ -173,33 +175,36 @@ impl LessonCluster<'_> {
     }
 
     /// Creates a cluster of three servers, led by s1.
-    fn bootstrap(&mut self) -> Result<(), String> {
+    fn bootstrap(&mut self) -> Result<()> {
         [1, 2, 3].into_iter().try_for_each(|server| self.start(server, &[]))?;
-        self.wait("three servers to be ready", |room| {
-            [1, 2, 3].into_iter().all(|server| room.status(server).is_some_and(|it| it.ready)).then_some(())
+        self.wait("three servers to be ready", |cluster| {
+            [1, 2, 3]
+                .into_iter()
+                .all(|server| cluster.status(server).is_some_and(|status| status.ready))
+                .then_some(())
         })?;
         self.transfer_leadership(1)?;
         self.narrate("s1, s2 and s3 form a cluster, led by s1");
         Ok(())
     }
 
-    fn transfer_leadership(&mut self, to: u8) -> Result<(), String> {
-        self.wait(&format!("s{to} to become the leader"), |room| {
-            if room.status(to)?.role == Role::Leader {
+    fn transfer_leadership(&mut self, to: u8) -> Result<()> {
+        self.wait(&format!("s{to} to become the leader"), |cluster| {
+            if cluster.status(to)?.role == Role::Leader {
                 return Some(());
             }
-            let leader = room.status(to)?.leader?.0;
+            let leader = cluster.status(to)?.leader?.0;
             // If the transfer fails, the loop retries it.
-            let _ = room.request(leader, async |node| node.transfer(context(), Some(Server(to))).await);
+            let _ = cluster.request(leader, async |node| node.transfer(context(), Some(Server(to))).await);
             None
         })
     }
 
     /// Starts a server, waits until `known_by` lists it as a learner, and stops it.
-    fn add_stopped_learner(&mut self, server: u8, known_by: u8) -> Result<(), String> {
+    fn add_stopped_learner(&mut self, server: u8, known_by: u8) -> Result<()> {
         self.start(server, &[])?;
-        self.wait(&format!("s{server} to be added"), |room| {
-            let members = room.status(known_by)?.members;
+        self.wait(&format!("s{server} to be added"), |cluster| {
+            let members = cluster.status(known_by)?.members;
             members.iter().find(|member| member.server.0 == server && !member.votes).map(|_| ())
         })?;
         self.power_off(&[server]);
@@ -207,58 +212,54 @@ impl LessonCluster<'_> {
     }
 
     /// Writes a key through this server, which must acknowledge the write.
-    fn write(&mut self, server: u8, key: &str) -> Result<(), String> {
-        self.put(server, key, "written", STEP_TIMEOUT)
-            .map_err(|why| format!("s{server} rejects {key}: {why}"))?;
+    fn write(&mut self, server: u8, key: &str) -> Result<()> {
+        self.put(server, key, "written", STEP_TIMEOUT).with_context(|| format!("s{server} rejects {key}"))?;
         self.narrate(&format!("A client writes {key}=written, and s{server} acknowledges it"));
         Ok(())
     }
 
     /// Returns whether `x` still exists.
-    fn read(&mut self, server: u8) -> Result<bool, String> {
-        let found = self.wait("a response about x", |room| {
+    fn read(&mut self, server: u8) -> Result<bool> {
+        let value = self.wait("a response about x", |cluster| {
             let read =
                 async |node: &NodeClient| node.read(context(), "x".to_owned(), Consistency::Strong).await;
-            Some(room.request(server, read)?.ok()?.value)
+            Some(cluster.request(server, read)?.ok()?.value)
         })?;
-        self.narrate(if found.is_empty() {
+        self.narrate(if value.is_empty() {
             "A client reads x: the key does not exist"
         } else {
             "A client reads x=written"
         });
-        Ok(!found.is_empty())
+        Ok(!value.is_empty())
     }
 
-    fn put(&self, server: u8, key: &str, value: &str, timeout: Duration) -> Result<(), String> {
-        let since = Instant::now();
+    fn put(&self, server: u8, key: &str, value: &str, timeout: Duration) -> Result<()> {
+        let start = Instant::now();
         loop {
             let call = KvCall::Put { key: key.to_owned(), value: value.to_owned() };
-            let why = match self.request(server, async |node| node.operate(context(), call.clone()).await) {
+            let error = match self.request(server, async |node| node.operate(context(), call.clone()).await) {
                 Some(Ok(_)) => return Ok(()),
-                Some(Err(why)) => why,
+                Some(Err(error)) => error,
                 None => NodeError::NoLeader,
             };
-            if since.elapsed() > timeout {
-                return Err(why.to_string());
+            if start.elapsed() > timeout {
+                bail!("{error}");
             }
             thread::sleep(Duration::from_millis(50));
         }
     }
 
     /// Starts a server, or restarts it with its existing data.
-    fn start(&mut self, server: u8, more: &[&str]) -> Result<(), String> {
-        let own = self.network.servers[usize::from(server) - 1];
-        let list = |founders: &[u8]| {
-            let at =
-                founders.iter().map(|id| format!("s{id}={}", self.network.servers[usize::from(*id) - 1]));
-            at.collect::<Vec<_>>().join(",")
-        };
-        let mut command = labrpc::process::command(&self.program);
+    fn start(&mut self, server: u8, extra_args: &[&str]) -> Result<()> {
+        let address = self.network.servers[usize::from(server) - 1];
+        let mut command = labrpc::process::command(self.program);
         command.args(["run", "--until-stdin-closes", "--api-listen=off", "--raft-election-timeout=1s"]);
         command.args([format!("--id=s{server}"), format!("--cluster-name={}", self.cluster)]);
-        command.arg(format!("--cluster-listen={own}"));
+        command.arg(format!("--cluster-listen={address}"));
         if server <= 3 {
-            command.arg(format!("--cluster-nodes={}", list(&[1, 2, 3])));
+            let nodes: Vec<_> =
+                (1..=3).zip(&self.network.servers).map(|(id, address)| format!("s{id}={address}")).collect();
+            command.arg(format!("--cluster-nodes={}", nodes.join(",")));
         } else {
             // All other servers reach this one through a single relay, which may be slow.
             command.arg(format!(
@@ -270,10 +271,10 @@ impl LessonCluster<'_> {
         }
         command.arg("--storage-data").arg(self.folder.join("data"));
         command.arg("--storage-trace").arg(self.folder.join(format!("s{server}")));
-        command.args(more);
+        command.args(extra_args);
         let log = File::options().create(true).append(true).open(self.log(server));
         let process = log.and_then(|log| Process::start(&mut command, log));
-        self.running.insert(server, process.map_err(|why| format!("cannot start s{server}: {why}"))?);
+        self.running.insert(server, process.with_context(|| format!("cannot start s{server}"))?);
         Ok(())
     }
 
@@ -293,45 +294,35 @@ impl LessonCluster<'_> {
     fn request<T: Send>(
         &self,
         server: u8,
-        question: impl AsyncFnOnce(&NodeClient) -> Result<Result<T, NodeError>, RpcError> + Send,
+        call: impl AsyncFnOnce(&NodeClient) -> Result<Result<T, NodeError>, RpcError> + Send,
     ) -> Option<Result<T, NodeError>> {
         let address = self.network.servers[usize::from(server) - 1].to_string();
-        let asked = labrpc::real::run(async {
+        let response = labrpc::real::run(async {
             let options = Options { timeout: Duration::from_secs(5), ..Options::default() };
             let cluster = Cluster::new(vec![address], options);
-            tokio::time::timeout(ELECTION_TIME, question(&cluster.nodes()[0].1)).await
+            tokio::time::timeout(ELECTION_TIME, call(&cluster.nodes()[0].1)).await
         });
-        asked.ok()?.ok()?.ok()
+        response.ok()?.ok()?.ok()
     }
 
-    fn wait<T>(&mut self, what: &str, mut check: impl FnMut(&Self) -> Option<T>) -> Result<T, String> {
-        let since = Instant::now();
-        while since.elapsed() < STEP_TIMEOUT {
-            if let Some(found) = check(self) {
-                return Ok(found);
+    fn wait<T>(&mut self, description: &str, mut check: impl FnMut(&Self) -> Option<T>) -> Result<T> {
+        let start = Instant::now();
+        while start.elapsed() < STEP_TIMEOUT {
+            if let Some(value) = check(self) {
+                return Ok(value);
             }
             thread::sleep(Duration::from_millis(20));
         }
-        Err(format!("timed out waiting for {what}; the servers' logs are in {}", self.folder.display()))
+        bail!("timed out waiting for {description}; the servers' logs are in {}", self.folder.display())
     }
 
-    fn narrate(&mut self, what: &str) {
-        (self.tell)(what);
+    fn narrate(&mut self, description: &str) {
+        (self.on_step)(description);
     }
 
     /// Stops all servers, and checks their traces.
-    fn judge(mut self) -> Result<RuleResults, String> {
+    fn judge(mut self) -> Result<RuleResults> {
         self.running.clear();
-        let servers = |last| (1..=last).map(Server).collect::<Vec<_>>();
-        let header = Header {
-            schema: SCHEMA,
-            run: RunId { name: self.cluster.clone(), seed: 0 },
-            kit: env!("CARGO_PKG_VERSION").to_owned(),
-            voters: servers(3),
-            servers: servers(5),
-            scripted: Vec::new(),
-            durability: Durability::Real,
-        };
-        traces::judge(&self.folder, &header)
+        traces::judge(self.folder, &traces::header(self.cluster, 3, 5))
     }
 }

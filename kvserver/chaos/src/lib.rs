@@ -4,9 +4,9 @@
 //! kills, pauses, isolates and slows down servers. [`Report`] then shows whether any data was lost.
 //!
 //! ```text
-//! seed ─▶ fault (schedule) ─▶ stage ─▶ servers: processes
-//!                               └────▶ network ─▶ hosts: packets between the servers, or
-//!                                                └▶ lines: bytes between ports, if hosts are unavailable
+//! seed ─▶ fault (schedule) ─▶ testbed ─▶ servers: processes
+//!                               └──────▶ network ─▶ hosts: packets between the servers, or
+//!                                                  └▶ relays: bytes between ports, if hosts are unavailable
 //! clients ─▶ recording ─▶ judge ◀─ settle: what every server holds at the end
 //!                           ├─◀ store_clients: transactions, watches and a lock
 //!                           ├─◀ traces of all processes
@@ -42,10 +42,10 @@ mod removal;
 mod run;
 mod servers;
 mod settle;
-mod stage;
 mod store_clients;
 mod support;
-mod ticks;
+mod testbed;
+mod ticker;
 mod traces;
 
 pub use chart::draw;
@@ -55,7 +55,7 @@ pub use judge::{FaultImpact, Report};
 pub use lesson::{Lesson, Outcome, run_lesson};
 pub use run::{InjectedFault, Plan};
 pub use support::{check_fault_supported, check_hosts_supported};
-pub use ticks::RunError;
+pub use ticker::RunError;
 
 // For the tests that need root.
 #[doc(hidden)]
@@ -64,15 +64,15 @@ pub use {conditions::Conditions, disks::SmallDisk, disks::unshare_mounts, hosts:
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-/// Performs a run and checks it. `tell` is called at the start of each fault with the time, a description, and the
-/// duration in milliseconds. The run is aborted when `asked_to_end` becomes true.
+/// Performs a run and checks it. `on_fault` is called at the start of each fault with the time, a description, and the
+/// duration in milliseconds. The run is aborted when `interrupted` becomes true.
 ///
 /// # Errors
 /// Returns an error if the run is interrupted or cannot be carried out.
 pub fn play(
     plan: &Plan,
-    asked_to_end: &AtomicBool,
-    tell: impl FnMut(Duration, &str, u64),
+    interrupted: &AtomicBool,
+    on_fault: impl FnMut(Duration, &str, u64),
 ) -> Result<Report, RunError> {
-    run::run(plan, asked_to_end, tell).map(|played| judge::judge(plan, played))
+    run::run(plan, interrupted, on_fault).map(|data| judge::judge(plan, data))
 }

@@ -29,8 +29,8 @@ pub(crate) struct DiskLoss {
 }
 
 /// Returns one step per server, all with the same action and time.
-fn steps_at(at: u64, act: Action, places: &[usize]) -> Vec<(u64, Action, usize)> {
-    places.iter().map(|place| (at, act, *place)).collect()
+fn steps_at(at: u64, action: Action, slots: &[usize]) -> Vec<(u64, Action, usize)> {
+    slots.iter().map(|slot| (at, action, *slot)).collect()
 }
 
 impl DiskLoss {
@@ -47,10 +47,10 @@ impl DiskLoss {
         }
         let servers = names.len();
         // If more disks were lost, the remaining servers would not be a majority.
-        let few = (servers - 1) / 2;
-        let (least, most) = match kind {
-            Kind::LostDisk => (1, few),
-            Kind::LostMajority => (few + 1, servers - 1),
+        let minority = (servers - 1) / 2;
+        let (min_lost, max_lost) = match kind {
+            Kind::LostDisk => (1, minority),
+            Kind::LostMajority => (minority + 1, servers - 1),
             _ => return DiskLoss::default(),
         };
         let mut rest = draw as usize;
@@ -59,11 +59,11 @@ impl DiskLoss {
             rest /= count;
             chosen
         };
-        let places: Vec<usize> = (0..servers).map(|next| (first + next) % servers).collect();
-        let (lost, others) = places.split_at(least + choose(most - least + 1));
-        let apart = if choose(2) == 1 { 500 / lost.len() as u64 } else { 0 };
-        let back = (0..).zip(lost).map(|(number, place)| (200 + apart * number, Action::Start, *place));
-        let (meanwhile, what) = match choose(4) {
+        let slots: Vec<usize> = (0..servers).map(|next| (first + next) % servers).collect();
+        let (lost, others) = slots.split_at(min_lost + choose(max_lost - min_lost + 1));
+        let spacing = if choose(2) == 1 { 500 / lost.len() as u64 } else { 0 };
+        let restarts = (0..).zip(lost).map(|(number, slot)| (200 + spacing * number, Action::Start, *slot));
+        let (other_steps, others_text) = match choose(4) {
             0 => (vec![], ""),
             1 => (
                 [steps_at(50, Action::Kill, others), steps_at(800, Action::Start, others)].concat(),
@@ -80,21 +80,21 @@ impl DiskLoss {
             ),
         };
         let mut steps: Vec<_> =
-            steps_at(100, Action::EraseDisk, lost).into_iter().chain(back).chain(meanwhile).collect();
+            steps_at(100, Action::EraseDisk, lost).into_iter().chain(restarts).chain(other_steps).collect();
         steps.sort_by_key(|(at, ..)| *at);
 
-        let all = |places: &[usize]| {
-            places.iter().map(|place| names[*place].as_str()).collect::<Vec<_>>().join(" and ")
+        let join_names = |slots: &[usize]| {
+            slots.iter().map(|slot| names[*slot].as_str()).collect::<Vec<_>>().join(" and ")
         };
         let mut text = match lost.len() {
-            1 => format!("erase {}'s disk and restart it empty", all(lost)),
-            _ => format!("erase the disks of {} and restart them empty", all(lost)),
+            1 => format!("erase {}'s disk and restart it empty", join_names(lost)),
+            _ => format!("erase the disks of {} and restart them empty", join_names(lost)),
         };
-        if apart > 0 && lost.len() > 1 {
+        if spacing > 0 && lost.len() > 1 {
             text += ", one at a time";
         }
-        if !what.is_empty() {
-            text += &format!("; {} {what}", all(others));
+        if !others_text.is_empty() {
+            text += &format!("; {} {others_text}", join_names(others));
         }
         DiskLoss { steps, text }
     }
@@ -103,8 +103,8 @@ impl DiskLoss {
     pub(crate) fn lost(&self) -> Vec<usize> {
         self.steps
             .iter()
-            .filter(|(_, act, _)| matches!(act, Action::EraseDisk | Action::RestoreCopy))
-            .map(|(.., place)| *place)
+            .filter(|(_, action, _)| matches!(action, Action::EraseDisk | Action::RestoreCopy))
+            .map(|(.., slot)| *slot)
             .collect()
     }
 }
@@ -128,8 +128,8 @@ mod tests {
                 lost(Kind::LostMajority) < servers && (servers - lost(Kind::LostMajority)) * 2 <= servers
             );
             let DiskLoss { steps, text } = DiskLoss::new(Kind::LostMajority, draw, 1, &names);
-            for place in 0..servers {
-                let last = steps.iter().rfind(|(.., struck)| *struck == place).map(|(_, act, _)| *act);
+            for slot in 0..servers {
+                let last = steps.iter().rfind(|(.., target)| *target == slot).map(|(_, action, _)| *action);
                 assert!(matches!(last, None | Some(Action::Start | Action::Resume)), "{text}: {steps:?}");
             }
         }

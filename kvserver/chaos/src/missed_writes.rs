@@ -15,14 +15,14 @@ pub(crate) fn missed_writes(history: &History) -> Option<(usize, String)> {
     for (index, operation) in (0..).map_while(|index| Some((index, history.get(index)?))) {
         keys.entry(operation.call.key().to_owned()).or_default().push(index);
     }
-    let mut found = Vec::new();
+    let mut misses = Vec::new();
     for indexes in keys.values() {
         let operations: Vec<Operation> = indexes.iter().filter_map(|index| history.get(*index)).collect();
-        found.extend(operations.iter().filter_map(|read| find_missed_write(read, &operations)));
+        misses.extend(operations.iter().filter_map(|read| find_missed_write(read, &operations)));
     }
-    found.sort();
-    let first = found.first().map(|(_, sentence)| sentence.clone())?;
-    Some((found.len(), first))
+    misses.sort();
+    let first = misses.first().map(|(_, message)| message.clone())?;
+    Some((misses.len(), first))
 }
 
 /// Returns what an operation writes, or `None` if it deletes its key.
@@ -46,20 +46,23 @@ fn read_value(operation: &Operation) -> Option<&str> {
 }
 
 /// If this read misses an acknowledged write to the same key, returns the time of the read and a description.
-fn find_missed_write(read: &Operation, all: &[Operation]) -> Option<(u64, String)> {
+fn find_missed_write(read: &Operation, operations: &[Operation]) -> Option<(u64, String)> {
     let value = read_value(read)?;
     // Find the write that last overwrote the whole value. If the value starts with an appended string, that write was a
     // delete.
-    let first = all
-        .iter()
-        .find(|it| written_value(it).is_some_and(|text| !text.is_empty() && value.starts_with(text)));
+    let first = operations.iter().find(|operation| {
+        written_value(operation).is_some_and(|text| !text.is_empty() && value.starts_with(text))
+    });
     let latest = match first {
         None if !value.is_empty() => return None,
         Some(first) if !matches!(first.call, KvCall::Append { .. }) => first.returned.unwrap_or(u64::MAX),
         _ => {
             let until = first.unwrap_or(read).returned;
-            let came = |delete: &&Operation| until.is_none_or(|until| delete.invoked < until);
-            let deletes = all.iter().filter(|it| matches!(it.call, KvCall::Delete { .. })).filter(came);
+            let is_early_enough = |delete: &&Operation| until.is_none_or(|until| delete.invoked < until);
+            let deletes = operations
+                .iter()
+                .filter(|operation| matches!(operation.call, KvCall::Delete { .. }))
+                .filter(is_early_enough);
             // A delete with an unknown outcome may take effect at any time.
             deletes.map(|delete| delete.returned.unwrap_or(u64::MAX)).max().unwrap_or(0)
         }
@@ -70,18 +73,20 @@ fn find_missed_write(read: &Operation, all: &[Operation]) -> Option<(u64, String
             && matches!(write.outcome, KvOutcome::Done {} | KvOutcome::Swapped { swapped: true })
             && written_value(write).is_some_and(|text| value.split_inclusive(',').all(|part| part != text))
     };
-    let missing = all.iter().filter(is_missing).max_by_key(|write| write.invoked)?;
-    let what = if value.is_empty() { "no such key" } else { "an older value" };
+    let missing = operations.iter().filter(is_missing).max_by_key(|write| write.invoked)?;
+    let result = if value.is_empty() { "no such key" } else { "an older value" };
     // The final read is done by the checker itself.
     let reader = if read.client == u64::MAX {
         "the final read".to_owned()
     } else {
         format!("c{}'s read", read.client)
     };
-    let (key, writer, call) = (read.call.key(), missing.client, &missing.call);
+    let key = read.call.key();
+    let writer = missing.client;
+    let call = &missing.call;
     Some((
         read.invoked,
-        format!("{reader} of {key} found {what}, even though c{writer}'s `{call}` had succeeded"),
+        format!("{reader} of {key} found {result}, even though c{writer}'s `{call}` had succeeded"),
     ))
 }
 
@@ -103,21 +108,21 @@ mod tests {
                     .and_then(|()| history.complete(number, 1, outcome, 0))
                     .expect("a history");
             }
-            missed_writes(&history).map(|(times, _)| times)
+            missed_writes(&history).map(|(count, _)| count)
         };
-        let done = |call| (call, KvOutcome::Done {});
-        let written = [done(put("a,")), done(put("b,"))];
-        let after = |more: &[(KvCall, KvOutcome)]| judge(&[&written[..], more].concat());
+        let acknowledged = |call| (call, KvOutcome::Done {});
+        let written = [acknowledged(put("a,")), acknowledged(put("b,"))];
+        let after = |operations: &[(KvCall, KvOutcome)]| judge(&[&written[..], operations].concat());
         assert_eq!(after(&[get("b,")]), None);
         assert_eq!(after(&[get("a,"), get("")]), Some(2));
         // Another client deleted the key and appended to it.
         let append = KvCall::Append { key: "k".to_owned(), value: "c,".to_owned() };
-        assert_eq!(after(&[done(append.clone()), get("b,c,")]), None);
-        assert_eq!(after(&[done(append), get("c,")]), Some(1));
+        assert_eq!(after(&[acknowledged(append.clone()), get("b,c,")]), None);
+        assert_eq!(after(&[acknowledged(append), get("c,")]), Some(1));
         let delete = KvCall::Delete { key: "k".to_owned() };
-        assert_eq!(after(&[done(delete.clone()), get("")]), None);
+        assert_eq!(after(&[acknowledged(delete.clone()), get("")]), None);
         assert_eq!(after(&[(delete, KvOutcome::Unknown {}), get(""), get("b,")]), None);
         // The outcome of this write is unknown.
-        assert_eq!(judge(&[done(put("a,")), (put("b,"), KvOutcome::Unknown {}), get("a,")]), None);
+        assert_eq!(judge(&[acknowledged(put("a,")), (put("b,"), KvOutcome::Unknown {}), get("a,")]), None);
     }
 }

@@ -13,7 +13,7 @@ pub struct Network {
     /// The address of each server, for clients.
     pub servers: Vec<SocketAddr>,
     conditions: NetworkConditions,
-    between: Topology,
+    topology: Topology,
 }
 
 enum Topology {
@@ -29,33 +29,33 @@ impl Network {
         let conditions = NetworkConditions::new(count + 1);
         if hosts {
             let servers = (0..count).map(Hosts::address).collect();
-            return Ok(Network { servers, conditions, between: Topology::Hosts(Hosts::open(count + 1)?) });
+            return Ok(Network { servers, conditions, topology: Topology::Hosts(Hosts::open(count + 1)?) });
         }
         let (servers, sockets) = reserve_ports(count)?;
-        let lines = Relays::open(&servers, &conditions, seed)?;
-        Ok(Network { servers, conditions, between: Topology::Relays(lines, sockets) })
+        let relays = Relays::open(&servers, &conditions, seed)?;
+        Ok(Network { servers, conditions, topology: Topology::Relays(relays, sockets) })
     }
 
     /// Returns the address that server `from` uses to reach server `to`.
     pub(crate) fn address(&self, from: usize, to: usize) -> SocketAddr {
-        match &self.between {
+        match &self.topology {
             Topology::Hosts(_) => self.servers[to],
-            Topology::Relays(lines, _) => lines.address(from, to),
+            Topology::Relays(relays, _) => relays.address(from, to),
         }
     }
 
     /// Returns the host with this index. The index after the last server is the clients' host. Returns `None` if
     /// everything runs directly on this machine.
     pub fn host(&self, number: usize) -> Option<Host> {
-        match &self.between {
+        match &self.topology {
             Topology::Hosts(hosts) => Some(hosts.host(number)),
             Topology::Relays(..) => None,
         }
     }
 
     /// Applies a fault's network conditions to the given directed links.
-    pub fn begin(&self, fault: usize, ways: Vec<(usize, usize)>, conditions: Conditions) -> io::Result<()> {
-        self.conditions.begin(fault, ways, conditions);
+    pub fn begin(&self, fault: usize, links: Vec<(usize, usize)>, conditions: Conditions) -> io::Result<()> {
+        self.conditions.begin(fault, links, conditions);
         self.apply_conditions()
     }
 
@@ -67,7 +67,7 @@ impl Network {
 
     /// Applies the current conditions to the hosts. Relays need no update, because they read the conditions themselves.
     fn apply_conditions(&self) -> io::Result<()> {
-        match &self.between {
+        match &self.topology {
             Topology::Hosts(hosts) => hosts.apply_conditions(&self.conditions),
             Topology::Relays(..) => Ok(()),
         }
@@ -76,7 +76,8 @@ impl Network {
 
 /// Returns reserved ports: bound, but not listening.
 fn reserve_ports(count: usize) -> io::Result<(Vec<SocketAddr>, Vec<TcpSocket>)> {
-    let (mut addresses, mut sockets) = (Vec::new(), Vec::new());
+    let mut addresses = Vec::new();
+    let mut sockets = Vec::new();
     for _ in 0..count {
         let socket = TcpSocket::new_v4()?;
         socket.set_reuseaddr(true)?;

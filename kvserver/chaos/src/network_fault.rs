@@ -13,70 +13,74 @@ pub(crate) struct NetworkFault {
     pub(crate) text: String,
 }
 
-/// Maps a random draw to a number between `least` and `most`.
-pub(crate) fn draw_between(draw: u64, least: u64, most: u64) -> u64 {
-    least + draw / 7 % (most - least)
+/// Maps a random draw to a number between `min` and `max`.
+pub(crate) fn draw_between(draw: u64, min: u64, max: u64) -> u64 {
+    min + draw / 7 % (max - min)
 }
 
 impl NetworkFault {
     /// Returns the conditions caused by a fault that affects the server `victim`. Empty for other kinds of faults.
     pub(crate) fn new(kind: Kind, draw: u64, victim: usize, names: &[String]) -> NetworkFault {
-        let (servers, name) = (names.len(), |server: usize| &*names[server]);
-        let another = |draw: u64| (victim + 1 + draw as usize % (servers - 1)) % servers;
+        let servers = names.len();
+        let name = |server: usize| &*names[server];
+        let pick_other = |draw: u64| (victim + 1 + draw as usize % (servers - 1)) % servers;
         let others = || (0..servers).filter(move |other| *other != victim);
-        let everywhere = || (0..servers).flat_map(move |one| (0..servers).map(move |other| (one, other)));
-        let (to, from) = (|other| (victim, other), |other| (other, victim));
+        let all_links =
+            || (0..servers).flat_map(move |source| (0..servers).map(move |other| (source, other)));
+        let outgoing = |other| (victim, other);
+        let incoming = |other| (other, victim);
         let cut = Conditions { cut: true, ..Conditions::default() };
-        let (ways, conditions, text) = match kind {
+        let (links, conditions, text) = match kind {
             Kind::Vanish => {
-                let all = others().chain([servers]);
-                let ways = all.flat_map(|other| [to(other), from(other)]).collect();
-                (ways, cut, format!("disconnect {}'s host", name(victim)))
+                let peers = others().chain([servers]);
+                let links = peers.flat_map(|other| [outgoing(other), incoming(other)]).collect();
+                (links, cut, format!("disconnect {}'s host", name(victim)))
             }
             // Both servers can still reach the rest of the cluster, so the servers may disagree about who is alive.
             Kind::Cut if draw % 4 == 1 => {
-                let other = another(draw / 4);
+                let other = pick_other(draw / 4);
                 let text = format!("cut the link between {} and {}", name(victim), name(other));
-                (vec![to(other), from(other)], cut, text)
+                (vec![outgoing(other), incoming(other)], cut, text)
             }
             Kind::Cut => {
                 let mut group = vec![victim];
                 // With five servers, two can be cut off together.
                 if draw.is_multiple_of(2) && servers > 3 {
-                    group.push(another(draw / 2));
+                    group.push(pick_other(draw / 2));
                 }
-                let apart = |(one, other): &(usize, usize)| group.contains(one) != group.contains(other);
+                let crosses_cut =
+                    |(source, other): &(usize, usize)| group.contains(source) != group.contains(other);
                 let names: Vec<&str> = group.iter().copied().map(name).collect();
-                (everywhere().filter(apart).collect(), cut, format!("cut off {}", names.join(" and ")))
+                (all_links().filter(crosses_cut).collect(), cut, format!("cut off {}", names.join(" and ")))
             }
             Kind::OneWay if draw.is_multiple_of(2) => {
-                (others().map(to).collect(), cut, format!("drop all messages from {}", name(victim)))
+                (others().map(outgoing).collect(), cut, format!("drop all messages from {}", name(victim)))
             }
             Kind::OneWay => {
-                (others().map(from).collect(), cut, format!("drop all messages to {}", name(victim)))
+                (others().map(incoming).collect(), cut, format!("drop all messages to {}", name(victim)))
             }
             Kind::Delay => {
                 let delay = draw_between(draw, 5, 150);
                 let ms = Duration::from_millis;
                 let conditions =
                     Conditions { delay: ms(delay), jitter: ms(delay / 2), ..Conditions::default() };
-                (everywhere().collect(), conditions, format!("delay all messages by {delay} ms"))
+                (all_links().collect(), conditions, format!("delay all messages by {delay} ms"))
             }
             Kind::Loss => {
                 let lost = draw_between(draw, 20, 300);
                 let conditions = Conditions { lost: lost as u32, ..Conditions::default() };
-                (everywhere().collect(), conditions, format!("drop {}% of all packets", lost / 10))
+                (all_links().collect(), conditions, format!("drop {}% of all packets", lost / 10))
             }
             Kind::SlowLine => {
                 let kilobytes = draw_between(draw, 2, 50);
                 let conditions =
                     Conditions { bytes_per_second: kilobytes as u32 * 1000, ..Conditions::default() };
-                let ways = others().flat_map(|other| [to(other), from(other)]).collect();
-                (ways, conditions, format!("limit {} to {kilobytes} kB/s", name(victim)))
+                let links = others().flat_map(|other| [outgoing(other), incoming(other)]).collect();
+                (links, conditions, format!("limit {} to {kilobytes} kB/s", name(victim)))
             }
             _ => (Vec::new(), Conditions::default(), String::new()),
         };
-        NetworkFault { links: ways, conditions, text }
+        NetworkFault { links, conditions, text }
     }
 }
 
@@ -86,13 +90,13 @@ mod tests {
 
     #[test]
     fn clients_reach_a_cut_off_server_but_not_a_disconnected_one() {
-        let ways = |kind| {
-            let mut ways = NetworkFault::new(kind, 3, 1, &["s1", "s2", "s3"].map(str::to_owned)).links;
-            ways.sort_unstable();
-            ways
+        let links = |kind| {
+            let mut links = NetworkFault::new(kind, 3, 1, &["s1", "s2", "s3"].map(str::to_owned)).links;
+            links.sort_unstable();
+            links
         };
-        assert_eq!(ways(Kind::Cut), [(0, 1), (1, 0), (1, 2), (2, 1)]);
-        assert_eq!(ways(Kind::Vanish), [(0, 1), (1, 0), (1, 2), (1, 3), (2, 1), (3, 1)]);
-        assert_eq!(ways(Kind::Kill), []);
+        assert_eq!(links(Kind::Cut), [(0, 1), (1, 0), (1, 2), (2, 1)]);
+        assert_eq!(links(Kind::Vanish), [(0, 1), (1, 0), (1, 2), (1, 3), (2, 1), (3, 1)]);
+        assert_eq!(links(Kind::Kill), []);
     }
 }

@@ -14,7 +14,7 @@ use std::fs::File;
 use std::io::{self, BufWriter};
 use std::path::Path;
 use std::rc::Rc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracecheck::linear::History;
 
 /// When an operation started and ended, in nanoseconds since the start of the run, and whether its result is known.
@@ -22,30 +22,40 @@ use tracecheck::linear::History;
 pub(crate) struct OperationTiming {
     pub(crate) from: u64,
     pub(crate) to: u64,
-    pub(crate) done: bool,
+    pub(crate) succeeded: bool,
 }
 
 /// All recorded client activity.
 #[derive(Default)]
 pub(crate) struct ClientLog {
     pub(crate) history: History,
-    pub(crate) took: Vec<OperationTiming>,
+    pub(crate) timings: Vec<OperationTiming>,
     /// Number of operations with an unknown outcome.
     pub(crate) unknown: usize,
+}
+
+impl ClientLog {
+    /// Makes the timings relative to a start that is `offset` later.
+    pub(crate) fn move_origin(&mut self, offset: Duration) {
+        for timing in &mut self.timings {
+            timing.from = timing.from.saturating_sub(offset.as_nanos() as u64);
+            timing.to = timing.to.saturating_sub(offset.as_nanos() as u64);
+        }
+    }
 }
 
 #[derive(Default)]
 struct State {
     records: u64,
     recorded: ClientLog,
-    open: BTreeMap<Op, u64>,
+    pending: BTreeMap<Op, u64>,
     /// Why the history rejected a record.
     error: Option<io::Error>,
 }
 
 /// Receives the records of all clients.
 pub(crate) struct Recording {
-    began: Instant,
+    started_at: Instant,
     /// The start time in nanoseconds since the Unix epoch, as in the servers' traces.
     epoch: u64,
     traced: bool,
@@ -54,17 +64,17 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Creates the file. Times are relative to `began`.
+    /// Creates the file. Times are relative to `started_at`.
     pub(crate) fn create(
         path: &Path,
         header: &Header,
         traced: bool,
-        began: Instant,
+        started_at: Instant,
     ) -> io::Result<Rc<Recording>> {
         let lines = JsonLines::new(BufWriter::new(File::create(path)?), header)?;
-        let epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() - began.elapsed();
+        let epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() - started_at.elapsed();
         let epoch = u64::try_from(epoch.as_nanos()).unwrap_or(0);
-        Ok(Rc::new(Recording { began, epoch, traced, lines, state: RefCell::default() }))
+        Ok(Rc::new(Recording { started_at, epoch, traced, lines, state: RefCell::default() }))
     }
 
     /// Closes the file, and returns what was recorded.
@@ -77,35 +87,40 @@ impl Recording {
         let event = Event::RunEnd { records, completed: true };
         self.take(Record { at, t_ns: self.now_ns(), event, state: None, cause: None, clock: None });
         self.lines.finish()?;
-        let State { recorded, error: wrong, .. } = self.state.take();
-        wrong.map_or(Ok(recorded), Err)
+        let State { recorded, error, .. } = self.state.take();
+        error.map_or(Ok(recorded), Err)
     }
 }
 
 impl Sink for Recording {
     fn now_ns(&self) -> u64 {
-        self.epoch + self.began.elapsed().as_nanos() as u64
+        self.epoch + self.started_at.elapsed().as_nanos() as u64
     }
 
     fn take(&self, record: Record) {
         let now = record.t_ns - self.epoch;
-        let State { records, recorded, open, error: wrong } = &mut *self.state.borrow_mut();
-        let told = matches!(record.event, Event::Invoke { .. } | Event::Return { .. } | Event::RunEnd { .. });
-        if !told && !self.traced {
+        let State { records, recorded, pending, error } = &mut *self.state.borrow_mut();
+        let is_essential =
+            matches!(record.event, Event::Invoke { .. } | Event::Return { .. } | Event::RunEnd { .. });
+        if !is_essential && !self.traced {
             return;
         }
         *records += 1;
         self.lines.write(&record);
         // The header is the first line.
-        if let Err(why) = recorded.history.observe(&record.event, *records + 1) {
-            wrong.get_or_insert(io::Error::other(why));
+        if let Err(cause) = recorded.history.observe(&record.event, *records + 1) {
+            error.get_or_insert(io::Error::other(cause));
         }
         match &record.event {
-            Event::Invoke { op, .. } => drop(open.insert(*op, now)),
+            Event::Invoke { op, .. } => drop(pending.insert(*op, now)),
             Event::Return { op, outcome } => {
-                let done = !matches!(outcome, KvOutcome::Failed {} | KvOutcome::Unknown {});
+                let succeeded = outcome.is_ok();
                 recorded.unknown += usize::from(matches!(outcome, KvOutcome::Unknown {}));
-                recorded.took.push(OperationTiming { from: open.remove(op).unwrap_or(now), to: now, done });
+                recorded.timings.push(OperationTiming {
+                    from: pending.remove(op).unwrap_or(now),
+                    to: now,
+                    succeeded,
+                });
             }
             _ => {}
         }

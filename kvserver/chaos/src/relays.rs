@@ -47,7 +47,8 @@ impl Relays {
         conditions: &NetworkConditions,
         seed: u64,
     ) -> io::Result<Relays> {
-        let (mut addresses, mut ports) = (Vec::new(), Vec::new());
+        let mut addresses = Vec::new();
+        let mut ports = Vec::new();
         for from in 0..servers.len() {
             let mut row = Vec::new();
             for (to, server) in servers.iter().enumerate() {
@@ -68,8 +69,8 @@ impl Relays {
             // run reports.
             let _ = labrpc::real::run(async move {
                 let random = Rc::new(RefCell::new(Pcg64Mcg::seed_from_u64(seed)));
-                for (port, server, there, back) in ports {
-                    spawn_local(accept_loop(port, server, there, back, random.clone()));
+                for (port, server, outbound, inbound) in ports {
+                    spawn_local(accept_loop(port, server, outbound, inbound, random.clone()));
                 }
                 // An error means that the relays were dropped.
                 let _ = stopped.await;
@@ -101,15 +102,21 @@ type ConditionsReceiver = watch::Receiver<Conditions>;
 async fn accept_loop(
     port: Port,
     server: SocketAddr,
-    there: ConditionsReceiver,
-    back: ConditionsReceiver,
+    outbound: ConditionsReceiver,
+    inbound: ConditionsReceiver,
     random: Random,
 ) {
     let Ok(port) = TcpListener::from_std(port) else { return };
     loop {
         match port.accept().await {
             Ok((socket, _)) => {
-                spawn_local(relay_connection(socket, server, there.clone(), back.clone(), random.clone()));
+                spawn_local(relay_connection(
+                    socket,
+                    server,
+                    outbound.clone(),
+                    inbound.clone(),
+                    random.clone(),
+                ));
             }
             Err(_) => sleep(Duration::from_millis(10)).await,
         }
@@ -119,13 +126,13 @@ async fn accept_loop(
 async fn relay_connection(
     from: TcpStream,
     server: SocketAddr,
-    mut there: ConditionsReceiver,
-    mut back: ConditionsReceiver,
+    mut outbound: ConditionsReceiver,
+    mut inbound: ConditionsReceiver,
     random: Random,
 ) {
     // The TCP handshake is also subject to the network conditions.
-    if wait_until_open(&mut there, &random).await.is_none()
-        || wait_until_open(&mut back, &random).await.is_none()
+    if wait_until_open(&mut outbound, &random).await.is_none()
+        || wait_until_open(&mut inbound, &random).await.is_none()
     {
         return;
     }
@@ -133,61 +140,63 @@ async fn relay_connection(
     let Ok(to) = TcpStream::connect(server).await else { return };
     // Disable Nagle's algorithm. If this fails, small messages are merely slower.
     let _ = (from.set_nodelay(true), to.set_nodelay(true));
-    let ((from_reads, from_writes), (to_reads, to_writes)) = (from.into_split(), to.into_split());
-    spawn_local(forward(from_reads, to_writes, there, random.clone()));
-    forward(to_reads, from_writes, back, random).await;
+    let (from_reader, from_writer) = from.into_split();
+    let (to_reader, to_writer) = to.into_split();
+    spawn_local(forward(from_reader, to_writer, outbound, random.clone()));
+    forward(to_reader, from_writer, inbound, random).await;
 }
 
 /// Waits until a direction is open. Returns `None` if the run has ended. After a cut, there is an extra delay, because
 /// TCP retries only periodically.
-async fn wait_until_open(way: &mut ConditionsReceiver, random: &Random) -> Option<()> {
-    let since = Instant::now();
-    if way
+async fn wait_until_open(link: &mut ConditionsReceiver, random: &Random) -> Option<()> {
+    let start = Instant::now();
+    if link
         .wait_for(|conditions| !conditions.cut)
         .await
         .ok()
-        .is_some_and(|_| since.elapsed() < RETRANSMISSION_TIMEOUT)
+        .is_some_and(|_| start.elapsed() < RETRANSMISSION_TIMEOUT)
     {
         return Some(());
     }
-    let most = since.elapsed().min(MAX_DELAY_AFTER_CUT).as_millis() as u64;
-    let wait = random.borrow_mut().random_range(0..=most);
+    let max_delay_ms = start.elapsed().min(MAX_DELAY_AFTER_CUT).as_millis() as u64;
+    let wait = random.borrow_mut().random_range(0..=max_delay_ms);
     sleep(Duration::from_millis(wait)).await;
-    way.has_changed().ok().map(|_| ())
+    link.has_changed().ok().map(|_| ())
 }
 
 /// Relays bytes in one direction until one side closes the connection.
 async fn forward(
-    mut reads: OwnedReadHalf,
-    mut writes: OwnedWriteHalf,
-    mut way: ConditionsReceiver,
+    mut reader: OwnedReadHalf,
+    mut writer: OwnedWriteHalf,
+    mut link: ConditionsReceiver,
     random: Random,
 ) {
-    let (send, mut underway) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS_IN_TRANSIT);
+    let (sender, mut in_transit) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS_IN_TRANSIT);
     let reading = async move {
-        let mut piece = vec![0; CHUNK_BYTES];
+        let mut chunk = vec![0; CHUNK_BYTES];
         // EOF is delayed along with the data, because the channel closes only after the last chunk.
-        while let Ok(count @ 1..) = reads.read(&mut piece).await {
-            if send.send((Instant::now(), piece[..count].to_vec())).await.is_err() {
+        while let Ok(count @ 1..) = reader.read(&mut chunk).await {
+            if sender.send((Instant::now(), chunk[..count].to_vec())).await.is_err() {
                 return;
             }
         }
     };
     let writing = async move {
         // When the connection will be idle again.
-        let mut free = Instant::now();
-        while let Some((sent, piece)) = underway.recv().await {
-            let conditions = *way.borrow();
-            let due = (sent + chunk_delay(&conditions, &random)).max(free);
-            free = due + transmission_time(piece.len(), conditions.bytes_per_second);
-            sleep_until(free).await;
-            if wait_until_open(&mut way, &random).await.is_none() || writes.write_all(&piece).await.is_err() {
+        let mut idle_at = Instant::now();
+        while let Some((sent_at, chunk)) = in_transit.recv().await {
+            let conditions = *link.borrow();
+            let due = (sent_at + chunk_delay(&conditions, &random)).max(idle_at);
+            idle_at = due + transmission_time(chunk.len(), conditions.bytes_per_second);
+            sleep_until(idle_at).await;
+            if wait_until_open(&mut link, &random).await.is_none() || writer.write_all(&chunk).await.is_err()
+            {
                 return;
             }
         }
-        if wait_until_open(&mut way, &random).await.is_some() {
+        if wait_until_open(&mut link, &random).await.is_some() {
             // The socket may already be closed.
-            let _ = writes.shutdown().await;
+            let _ = writer.shutdown().await;
         }
     };
     tokio::join!(reading, writing);
@@ -198,10 +207,10 @@ fn chunk_delay(conditions: &Conditions, random: &Random) -> Duration {
     let mut random = random.borrow_mut();
     let jitter = conditions.jitter.as_micros() as u64;
     let mut time = conditions.delay + Duration::from_micros(random.random_range(0..=jitter));
-    let mut again = RETRANSMISSION_TIMEOUT;
-    while random.random_range(0..1000) < conditions.lost && again < 8 * RETRANSMISSION_TIMEOUT {
-        time += again;
-        again *= 2;
+    let mut backoff = RETRANSMISSION_TIMEOUT;
+    while random.random_range(0..1000) < conditions.lost && backoff < 8 * RETRANSMISSION_TIMEOUT {
+        time += backoff;
+        backoff *= 2;
     }
     time
 }

@@ -19,8 +19,8 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The temporary removal of a server, carried out on a separate thread. Dropping this stops the thread.
 pub(crate) struct TemporaryRemoval {
-    over: Arc<AtomicBool>,
-    given_up: Arc<AtomicBool>,
+    rejoin_requested: Arc<AtomicBool>,
+    abandoned: Arc<AtomicBool>,
     administrator: JoinHandle<()>,
 }
 
@@ -32,8 +32,10 @@ impl TemporaryRemoval {
         server: Server,
         host: Option<Host>,
     ) -> io::Result<TemporaryRemoval> {
-        let (over, given_up) = (Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
-        let (ends, gives_up) = (over.clone(), given_up.clone());
+        let rejoin_requested = Arc::<AtomicBool>::default();
+        let abandoned = Arc::<AtomicBool>::default();
+        let rejoin_flag = rejoin_requested.clone();
+        let abandon_flag = abandoned.clone();
         let addresses: Vec<String> = servers.iter().map(SocketAddr::to_string).collect();
         let options = Options {
             cluster: Some(cluster.to_owned()),
@@ -46,12 +48,12 @@ impl TemporaryRemoval {
                 let _ = labrpc::real::run(remove_and_rejoin(
                     Cluster::new(addresses, options),
                     server,
-                    &ends,
-                    &gives_up,
+                    &rejoin_flag,
+                    &abandon_flag,
                 ));
             }
         })?;
-        Ok(TemporaryRemoval { over, given_up, administrator })
+        Ok(TemporaryRemoval { rejoin_requested, abandoned, administrator })
     }
 
     /// Returns whether the thread has finished.
@@ -61,30 +63,37 @@ impl TemporaryRemoval {
 
     /// Requests that the server be added back.
     pub(crate) fn request_rejoin(&self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.rejoin_requested.store(true, Ordering::Relaxed);
     }
 }
 
 impl Drop for TemporaryRemoval {
     fn drop(&mut self) {
-        self.given_up.store(true, Ordering::Relaxed);
+        self.abandoned.store(true, Ordering::Relaxed);
         self.request_rejoin();
     }
 }
 
-async fn remove_and_rejoin(cluster: Cluster, server: Server, over: &AtomicBool, given_up: &AtomicBool) {
-    let done = |answer| matches!(answer, Ok(Ok::<(), NodeError>(())));
-    let is_over = || over.load(Ordering::Relaxed);
-    while !is_over() && !done(cluster.request(async |node| node.leave(context(), server).await).await) {
+async fn remove_and_rejoin(
+    cluster: Cluster,
+    server: Server,
+    rejoin_requested: &AtomicBool,
+    abandoned: &AtomicBool,
+) {
+    let succeeded = |response| matches!(response, Ok(Ok::<(), NodeError>(())));
+    let should_rejoin = || rejoin_requested.load(Ordering::Relaxed);
+    while !should_rejoin()
+        && !succeeded(cluster.request(async |node| node.leave(context(), server).await).await)
+    {
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    while !is_over() {
+    while !should_rejoin() {
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    let end = Instant::now() + REJOIN_TIMEOUT;
-    while !given_up.load(Ordering::Relaxed)
-        && Instant::now() < end
-        && !done(cluster.request(async |node| node.join(context(), server, None, None).await).await)
+    let deadline = Instant::now() + REJOIN_TIMEOUT;
+    while !abandoned.load(Ordering::Relaxed)
+        && Instant::now() < deadline
+        && !succeeded(cluster.request(async |node| node.join(context(), server, None, None).await).await)
     {
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -8,12 +8,13 @@ use crate::disks::{DiskThrottle, SmallDisk, unshare_mounts};
 use crate::fault::{Kind, PlannedFault, cool_down, schedule};
 use crate::network::Network;
 use crate::phase::Phase;
-use crate::recording::{ClientLog, OperationTiming};
+use crate::recording::ClientLog;
 use crate::servers::{Clock, Server, SharedSettings, disk, last_errors};
 use crate::settle::FinalReads;
-use crate::stage::Testbed;
-use crate::ticks::{RECOVERY_TIMEOUT, RunError, Ticker};
-use labrpc::schema::{self, Durability, Header, RunId, SCHEMA};
+use crate::testbed::Testbed;
+use crate::ticker::{RECOVERY_TIMEOUT, RunError, Ticker};
+use crate::traces;
+use labrpc::schema::Header;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -69,10 +70,10 @@ pub(crate) struct RunData {
     /// What the clients observed, up to the moment when a majority lost its disks, if that happened.
     pub(crate) recorded: ClientLog,
     /// The state of the cluster after the last fault, or the reason it could not be recovered.
-    pub(crate) final_state: Result<FinalState, String>,
+    pub(crate) final_state: anyhow::Result<FinalState>,
     /// What was observed after a majority had lost its disks.
     pub(crate) disaster: Option<Disaster>,
-    pub(crate) happened: Vec<InjectedFault>,
+    pub(crate) injected: Vec<InjectedFault>,
     /// Number of faults skipped because no server was eligible.
     pub(crate) skipped: usize,
     /// Server failures, one sentence each.
@@ -102,15 +103,16 @@ const LAST_FAULT_TIMEOUT_MS: u64 = 20_000;
 /// Sets up the slow-disk and full-disk faults. If both are requested, servers alternate between a real disk, which can
 /// be throttled, and a small disk.
 fn prepare_disks(plan: &Plan) -> io::Result<(Option<DiskThrottle>, BTreeMap<usize, SmallDisk>)> {
-    let (slow, full) = (plan.faults.contains(&Kind::SlowDisk), plan.faults.contains(&Kind::FullDisk));
-    let mut small = BTreeMap::new();
-    if full {
+    let has_slow_disks = plan.faults.contains(&Kind::SlowDisk);
+    let has_full_disks = plan.faults.contains(&Kind::FullDisk);
+    let mut small_disks = BTreeMap::new();
+    if has_full_disks {
         unshare_mounts()?;
-        for number in (0..usize::from(plan.servers)).filter(|number| !slow || number % 2 == 1) {
-            small.insert(number, SmallDisk::new(&disk(&plan.folder, number))?);
+        for slot in (0..usize::from(plan.servers)).filter(|slot| !has_slow_disks || slot % 2 == 1) {
+            small_disks.insert(slot, SmallDisk::new(&disk(&plan.folder, slot))?);
         }
     }
-    Ok((slow.then(|| DiskThrottle::new(&plan.folder)).transpose()?, small))
+    Ok((has_slow_disks.then(|| DiskThrottle::new(&plan.folder)).transpose()?, small_disks))
 }
 
 /// The clients' thread. Dropping it aborts them.
@@ -120,13 +122,14 @@ struct Clients {
 }
 
 impl Clients {
-    fn start(what: Workload, stage: &Testbed) -> io::Result<Clients> {
-        let (phase, now) = watch::channel(Phase::Wait);
-        let (seen, host) = (stage.seen.clone(), stage.network.host(stage.servers.len()));
+    fn start(workload: Workload, testbed: &Testbed) -> io::Result<Clients> {
+        let (phase, phase_receiver) = watch::channel(Phase::Wait);
+        let cluster_status = testbed.cluster_status.clone();
+        let host = testbed.network.host(testbed.servers.len());
         let thread = thread::Builder::new().name("clients".to_owned());
         let thread = thread.spawn(move || {
             host.map_or(Ok(()), |host| host.enter())?;
-            labrpc::real::run(run_clients(what, seen, now))?
+            labrpc::real::run(run_clients(workload, cluster_status, phase_receiver))?
         })?;
         Ok(Clients { phase, thread })
     }
@@ -134,31 +137,31 @@ impl Clients {
     /// Waits until the clients have finished, and returns what they observed.
     fn end(
         self,
-        how: Phase,
-        stage: &mut Testbed,
-        ticks: &mut Ticker<'_>,
+        phase: Phase,
+        testbed: &mut Testbed,
+        ticker: &mut Ticker<'_>,
     ) -> Result<(ClientLog, Option<FinalReads>), RunError> {
-        self.phase.send_replace(how);
+        self.phase.send_replace(phase);
         while !self.thread.is_finished() {
-            ticks.next()?;
-            stage.supervise(u64::MAX)?;
+            ticker.next()?;
+            testbed.supervise(u64::MAX)?;
         }
-        let ended = self.thread.join();
-        Ok(ended.unwrap_or_else(|why| Err(io::Error::other(labrpc::panic_message(&*why).to_owned())))?)
+        let result = self.thread.join();
+        Ok(result.unwrap_or_else(|error| Err(io::Error::other(labrpc::panic_message(&*error).to_owned())))?)
     }
 }
 
-/// Performs a run. `tell` is called at the start of each fault. The run ends early when `asked_to_end` becomes true.
+/// Performs a run. `on_fault` is called at the start of each fault. The run ends early when `interrupted` becomes true.
 pub(crate) fn run(
     plan: &Plan,
-    asked_to_end: &AtomicBool,
-    mut tell: impl FnMut(Duration, &str, u64),
+    interrupted: &AtomicBool,
+    mut on_fault: impl FnMut(Duration, &str, u64),
 ) -> Result<RunData, RunError> {
-    let began = Instant::now();
-    let mut stage = start_cluster(plan)?;
-    let header = header(stage.common.cluster.clone(), plan.servers);
-    let work = Workload {
-        servers: stage.network.servers.clone(),
+    let started_at = Instant::now();
+    let mut testbed = start_cluster(plan)?;
+    let header = traces::header(&testbed.settings.cluster, plan.servers, plan.servers);
+    let workload = Workload {
+        servers: testbed.network.servers.clone(),
         clients: plan.clients,
         client_offset: 0,
         key_prefix: 'k',
@@ -169,73 +172,70 @@ pub(crate) fn run(
         header: header.clone(),
         file: plan.folder.join("clients.jsonl"),
         traced: plan.traced,
-        started_at: began,
+        started_at,
     };
-    let clients = Clients::start(work.clone(), &stage)?;
-    let mut ticks = Ticker::new(asked_to_end);
-    wait_until_ready(&mut stage, began, &mut ticks)?;
+    let clients = Clients::start(workload.clone(), &testbed)?;
+    let mut ticker = Ticker::new(interrupted);
+    wait_until_ready(&mut testbed, started_at, &mut ticker)?;
 
-    let zero = Instant::now();
+    let time_zero = Instant::now();
     clients.phase.send_replace(Phase::Work);
-    let first_memory: Vec<u64> = stage.servers.iter().map(|server| server.memory().unwrap_or(0)).collect();
+    let initial_memory: Vec<u64> =
+        testbed.servers.iter().map(|server| server.memory().unwrap_or(0)).collect();
     let planned = schedule(plan.seed, plan.time, plan.servers, &plan.faults);
-    let (happened, left_out) = run_schedule(&mut stage, &planned, zero, &mut ticks, &mut tell)?;
+    let (injected, skipped) = run_schedule(&mut testbed, &planned, time_zero, &mut ticker, &mut on_fault)?;
 
-    let mut least = first_memory.clone();
-    let (mut recorded, back, mut disaster) = match stage.majority_lost_at {
+    let mut min_memory = initial_memory.clone();
+    let (mut recorded, final_state, mut disaster) = match testbed.majority_lost_at {
         None => {
-            let (recorded, back) =
-                wait_for_recovery(clients, &mut stage, &mut ticks, zero + plan.time, &mut least)?;
-            (recorded, Ok(back), None)
+            let until = time_zero + plan.time;
+            let (recorded, final_state) =
+                wait_for_recovery(clients, &mut testbed, &mut ticker, until, &mut min_memory)?;
+            (recorded, Ok(final_state), None)
         }
-        Some(since) => {
-            let (recorded, _) = clients.end(Phase::Abandon, &mut stage, &mut ticks)?;
-            let mut disaster = Disaster::new((since - zero).as_nanos() as u64);
-            let back = match disaster.recover(&mut stage, &mut ticks)? {
-                Err(why) => Err(why),
+        Some(lost_at) => {
+            let (recorded, _) = clients.end(Phase::Abandon, &mut testbed, &mut ticker)?;
+            let mut disaster = Disaster::new((lost_at - time_zero).as_nanos() as u64);
+            let final_state = match disaster.recover(&mut testbed, &mut ticker)? {
+                Err(error) => Err(error),
                 Ok(name) => {
                     // The new clients use separate keys, so that the old keys show which data survived.
-                    let file = plan.folder.join("after.records");
-                    let (before, keys, header) = (plan.clients + 1, 'n', self::header(name, plan.servers));
-                    let work = Workload {
-                        client_offset: before,
-                        key_prefix: keys,
-                        file,
-                        header,
+                    let workload = Workload {
+                        client_offset: plan.clients + 1,
+                        key_prefix: 'n',
+                        file: plan.folder.join("after.records"),
+                        header: traces::header(&name, plan.servers, plan.servers),
                         traced: false,
-                        ..work
+                        ..workload
                     };
-                    let clients = Clients::start(work, &stage)?;
+                    let clients = Clients::start(workload, &testbed)?;
                     clients.phase.send_replace(Phase::Work);
                     let until = Instant::now() + cool_down(plan.time);
-                    let (after, back) =
-                        wait_for_recovery(clients, &mut stage, &mut ticks, until, &mut least)?;
-                    disaster.after = Some(after);
-                    Ok(back)
+                    let (log_after, final_state) =
+                        wait_for_recovery(clients, &mut testbed, &mut ticker, until, &mut min_memory)?;
+                    disaster.log_after = Some(log_after);
+                    Ok(final_state)
                 }
             };
-            (recorded, back, Some(disaster))
+            (recorded, final_state, Some(disaster))
         }
     };
-    let shift = (zero - began).as_nanos() as u64;
-    let after = disaster.iter_mut().filter_map(|disaster| disaster.after.as_mut());
-    for OperationTiming { from, to, .. } in after.flat_map(|after| &mut after.took).chain(&mut recorded.took)
-    {
-        (*from, *to) = (from.saturating_sub(shift), to.saturating_sub(shift));
+    let log_after = disaster.as_mut().and_then(|disaster| disaster.log_after.as_mut());
+    for log in log_after.into_iter().chain([&mut recorded]) {
+        log.move_origin(time_zero - started_at);
     }
-    let memory = first_memory.into_iter().zip(least).zip(stage.names());
-    let memory = memory.map(|((first, least), name)| (name, first, least)).collect();
-    let slow = stage.shut_down_all()?;
-    let (ended, unscheduled) = (stage.failures, ticks.unscheduled);
+    let memory = initial_memory.into_iter().zip(min_memory).zip(testbed.names());
+    let memory = memory.map(|((initial, min), name)| (name, initial, min)).collect();
+    let slow_shutdowns = testbed.shut_down_all()?;
     Ok(RunData {
         recorded,
-        final_state: back,
+        final_state,
         disaster,
-        happened,
-        skipped: left_out,
-        failures: ended,
-        slow_shutdowns: slow,
-        unscheduled,
+        injected,
+        skipped,
+        failures: testbed.failures,
+        slow_shutdowns,
+        unscheduled: ticker.unscheduled,
         memory,
         header,
     })
@@ -245,57 +245,61 @@ pub(crate) fn run(
 fn start_cluster(plan: &Plan) -> Result<Testbed, RunError> {
     let count = usize::from(plan.servers);
     let network = Network::open(count, plan.hosts, plan.seed)?;
-    let common = SharedSettings {
+    let settings = SharedSettings {
         program: plan.program.clone(),
         cluster: format!("chaos-{}", plan.seed),
         folder: plan.folder.clone(),
         traced: plan.traced,
     };
-    for place in 0..count {
-        fs::create_dir_all(disk(&common.folder, place))?;
+    for slot in 0..count {
+        fs::create_dir_all(disk(&settings.folder, slot))?;
     }
-    let server = |number: usize| {
-        let reached: Vec<SocketAddr> = (0..count).map(|other| network.address(number, other)).collect();
-        Server::new(number, network.servers[number], reached, network.host(number))
+    let server = |slot: usize| {
+        let peer_addresses: Vec<SocketAddr> = (0..count).map(|other| network.address(slot, other)).collect();
+        Server::new(slot, network.servers[slot], peer_addresses, network.host(slot))
     };
     let servers = (0..count).map(server).collect();
-    let (brake, small) = prepare_disks(plan)?;
-    let mut stage = Testbed {
-        common,
+    let (throttle, small_disks) = prepare_disks(plan)?;
+    let mut testbed = Testbed {
+        settings,
         servers,
-        seen: Arc::default(),
+        cluster_status: Arc::default(),
         active: Vec::new(),
         failures: Vec::new(),
-        throttle: brake,
-        small_disks: small,
+        throttle,
+        small_disks,
         copies: BTreeMap::new(),
         removals: BTreeMap::new(),
         last_id: plan.servers,
         majority_lost_at: None,
         network,
     };
-    for server in &mut stage.servers {
+    for server in &mut testbed.servers {
         let program = plan.program.display();
-        let started = server.start(&stage.common, Clock::Usual);
-        started.map_err(|why| RunError::Failed(format!("cannot start {program}: {why}")))?;
+        let result = server.start(&testbed.settings, Clock::Usual);
+        result.map_err(|error| RunError::Failed(format!("cannot start {program}: {error}")))?;
     }
-    Ok(stage)
+    Ok(testbed)
 }
 
 /// Waits until every server is ready for the first time.
-fn wait_until_ready(stage: &mut Testbed, began: Instant, ticks: &mut Ticker<'_>) -> Result<(), RunError> {
-    while !lock(&stage.seen).all_ready(began) {
-        ticks.next()?;
-        let ended = stage.servers.iter_mut().find_map(|server| {
-            server.exit_status().map(|status| (server.name(), server.log(&stage.common), status))
+fn wait_until_ready(
+    testbed: &mut Testbed,
+    started_at: Instant,
+    ticker: &mut Ticker<'_>,
+) -> Result<(), RunError> {
+    while !lock(&testbed.cluster_status).all_ready(started_at) {
+        ticker.next()?;
+        let exited = testbed.servers.iter_mut().find_map(|server| {
+            server.exit_status().map(|status| (server.name(), server.log(&testbed.settings), status))
         });
-        if let Some((name, log, status)) = ended {
+        if let Some((name, log, status)) = exited {
             return Err(RunError::Failed(format!(
                 "{name} failed to start ({status}): {}",
                 last_errors(&log)
             )));
         }
-        if began.elapsed() > START_TIMEOUT {
+        if started_at.elapsed() > START_TIMEOUT {
             return Err(RunError::Failed(format!(
                 "the servers were not ready after {} s; the machine may be too busy",
                 START_TIMEOUT.as_secs()
@@ -309,86 +313,79 @@ fn wait_until_ready(stage: &mut Testbed, began: Instant, ticks: &mut Ticker<'_>)
 /// of each server.
 fn wait_for_recovery(
     clients: Clients,
-    stage: &mut Testbed,
-    ticks: &mut Ticker<'_>,
+    testbed: &mut Testbed,
+    ticker: &mut Ticker<'_>,
     until: Instant,
-    least: &mut [u64],
+    min_memory: &mut [u64],
 ) -> Result<(ClientLog, FinalState), RunError> {
-    let healed = Instant::now();
-    let mut after = None;
-    least.fill(u64::MAX);
-    while Instant::now() < until || (after.is_none() && healed.elapsed() < RECOVERY_TIMEOUT) {
-        ticks.next()?;
-        stage.supervise(u64::MAX)?;
-        if after.is_none() && stage.has_full_membership() && lock(&stage.seen).is_healthy(healed) {
-            after = Some(healed.elapsed());
+    let healed_at = Instant::now();
+    let mut recovery_time = None;
+    min_memory.fill(u64::MAX);
+    while Instant::now() < until || (recovery_time.is_none() && healed_at.elapsed() < RECOVERY_TIMEOUT) {
+        ticker.next()?;
+        testbed.supervise(u64::MAX)?;
+        if recovery_time.is_none()
+            && testbed.has_full_membership()
+            && lock(&testbed.cluster_status).is_healthy(healed_at)
+        {
+            recovery_time = Some(healed_at.elapsed());
         }
         // A server may briefly need far more memory, for example for a snapshot. That is not a leak.
-        for (least, server) in least.iter_mut().zip(&stage.servers) {
-            *least = server.memory().unwrap_or(*least).min(*least);
+        for (min_memory, server) in min_memory.iter_mut().zip(&testbed.servers) {
+            *min_memory = server.memory().unwrap_or(*min_memory).min(*min_memory);
         }
     }
-    let (recorded, settled) = clients.end(Phase::End, stage, ticks)?;
+    let (recorded, settled) = clients.end(Phase::End, testbed, ticker)?;
     let settled = settled.ok_or_else(|| io::Error::other("the servers' data was not read"))?;
-    Ok((recorded, FinalState { settled, recovery_time: after }))
+    Ok((recorded, FinalState { settled, recovery_time }))
 }
 
 /// Executes the schedule. Returns the injected faults and the number of faults skipped.
 fn run_schedule(
-    stage: &mut Testbed,
+    testbed: &mut Testbed,
     planned: &[PlannedFault],
-    zero: Instant,
-    ticks: &mut Ticker<'_>,
-    tell: &mut impl FnMut(Duration, &str, u64),
+    time_zero: Instant,
+    ticker: &mut Ticker<'_>,
+    on_fault: &mut impl FnMut(Duration, &str, u64),
 ) -> Result<(Vec<InjectedFault>, usize), RunError> {
-    let (mut happened, mut left_out, mut next) = (Vec::new(), 0, 0);
-    let mut begun: Vec<(usize, Duration)> = Vec::new();
-    while next < planned.len() || !stage.active.is_empty() {
-        ticks.next()?;
-        let now = zero.elapsed();
+    let mut injected = Vec::new();
+    let mut skipped = 0;
+    let mut next = 0;
+    let mut start_times: Vec<(usize, Duration)> = Vec::new();
+    while next < planned.len() || !testbed.active.is_empty() {
+        ticker.next()?;
+        let now = time_zero.elapsed();
         let now_ms = now.as_millis() as u64;
-        stage.supervise(now_ms)?;
-        let over = stage.active.iter().filter(|active| active.planned.ends_ms() <= now_ms).cloned();
-        for active in over.collect::<Vec<_>>() {
-            stage.end(active.number)?;
-            let from =
-                begun.iter().find(|(number, _)| *number == active.number).map_or(now, |(_, from)| *from);
-            happened.push(InjectedFault {
+        testbed.supervise(now_ms)?;
+        let expired = testbed.active.iter().filter(|active| active.planned.ends_ms() <= now_ms).cloned();
+        for active in expired.collect::<Vec<_>>() {
+            testbed.end(active.number)?;
+            let from = start_times
+                .iter()
+                .find(|(number, _)| *number == active.number)
+                .map_or(now, |(_, from)| *from);
+            injected.push(InjectedFault {
                 kind: active.planned.kind,
                 text: active.text,
                 from,
-                to: zero.elapsed(),
+                to: time_zero.elapsed(),
             });
         }
         while let Some(fault) = planned.get(next).filter(|fault| fault.at_ms <= now_ms) {
-            match stage.begin(next, PlannedFault { at_ms: now_ms, ..*fault })? {
+            match testbed.begin(next, PlannedFault { at_ms: now_ms, ..*fault })? {
                 Some(active) => {
-                    tell(now, &active.text, fault.lasts_ms);
-                    begun.push((next, now));
+                    on_fault(now, &active.text, fault.duration_ms);
+                    start_times.push((next, now));
                 }
                 // The last fault waits until every server is back.
                 None if fault.kind == Kind::LostMajority && now_ms < fault.at_ms + LAST_FAULT_TIMEOUT_MS => {
                     break;
                 }
-                None => left_out += 1,
+                None => skipped += 1,
             }
             next += 1;
         }
     }
-    happened.sort_by_key(|fault| fault.from);
-    Ok((happened, left_out))
-}
-
-/// Returns the header of the servers' traces, which the clients' trace must match.
-fn header(cluster: String, servers: u8) -> Header {
-    let servers: Vec<_> = (1..=servers).map(schema::Server).collect();
-    Header {
-        schema: SCHEMA,
-        run: RunId { name: cluster, seed: 0 },
-        kit: env!("CARGO_PKG_VERSION").to_owned(),
-        voters: servers.clone(),
-        servers,
-        scripted: Vec::new(),
-        durability: Durability::Real,
-    }
+    injected.sort_by_key(|fault| fault.from);
+    Ok((injected, skipped))
 }

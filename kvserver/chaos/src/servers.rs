@@ -8,6 +8,7 @@
 use crate::copies;
 use crate::hosts::Host;
 use crate::last_entry::LastEntry;
+use anyhow::{Context, Result, anyhow};
 use labrpc::process::Process;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
@@ -46,7 +47,7 @@ pub(crate) struct Server {
     listen: SocketAddr,
     /// The addresses it uses to reach its peers, indexed by slot.
     peer_addresses: Vec<SocketAddr>,
-    came: JoinMode,
+    join_mode: JoinMode,
     /// Whether it runs on a copy of another server's folder.
     is_copy: bool,
     /// Whether it has lost its disk, and therefore all its state, but still runs under its old ID.
@@ -70,7 +71,7 @@ enum JoinMode {
     /// As an initial member.
     Initial,
     /// Later, possibly to replace a server that lost its disk.
-    Later { instead_of: Option<Id> },
+    Later { replaces: Option<Id> },
 }
 
 /// The clock a process starts with: either the system clock or one set some number of seconds ahead.
@@ -92,17 +93,17 @@ pub(crate) enum Shutdown {
 impl Server {
     /// Creates an initial member of the cluster.
     pub(crate) fn new(
-        place: usize,
+        slot: usize,
         listen: SocketAddr,
-        reached: Vec<SocketAddr>,
+        peer_addresses: Vec<SocketAddr>,
         host: Option<Host>,
     ) -> Server {
         Server {
-            slot: place,
-            id: Id(place as u8 + 1),
+            slot,
+            id: Id(slot as u8 + 1),
             listen,
-            peer_addresses: reached,
-            came: JoinMode::Initial,
+            peer_addresses,
+            join_mode: JoinMode::Initial,
             is_copy: false,
             lost_data: false,
             disk_cleared: None,
@@ -116,21 +117,24 @@ impl Server {
 
     /// Creates a duplicate of this server that uses a copy of its folder and a different port. With `is_clone`, the
     /// duplicate simulates a disk clone and cannot detect that it is a copy.
-    pub(crate) fn copy(&self, common: &SharedSettings, is_clone: bool) -> io::Result<Server> {
+    pub(crate) fn copy(&self, settings: &SharedSettings, is_clone: bool) -> io::Result<Server> {
         let listen = match &self.host {
             Some(_) => SocketAddr::new(self.listen.ip(), self.listen.port() + 1),
             None => labrpc::process::free_addresses(1)?[0],
         };
-        let mut reached = self.peer_addresses.clone();
-        reached[self.slot] = listen;
+        let mut peer_addresses = self.peer_addresses.clone();
+        peer_addresses[self.slot] = listen;
         // Use a slot beyond the last one, which belongs to no server.
-        let place = self.slot + reached.len();
+        let slot = self.slot + peer_addresses.len();
         // The copy is marked as having lost its disk so that it writes no trace.
-        let mut copy = Server::new(place, listen, reached, self.host.clone());
-        (copy.came, copy.id, copy.is_copy, copy.lost_data) = (self.came, self.id, true, true);
-        fs::create_dir_all(copy.disk(common))?;
-        let data = copy.disk(common).join(self.name());
-        copies::copy(&self.disk(common).join(self.name()), &data)?;
+        let mut copy = Server::new(slot, listen, peer_addresses, self.host.clone());
+        copy.join_mode = self.join_mode;
+        copy.id = self.id;
+        copy.is_copy = true;
+        copy.lost_data = true;
+        fs::create_dir_all(copy.disk(settings))?;
+        let data = copy.disk(settings).join(self.name());
+        copies::copy(&self.disk(settings).join(self.name()), &data)?;
         if is_clone {
             copies::disguise_as_clone(&data)?;
         }
@@ -138,8 +142,8 @@ impl Server {
     }
 
     /// Saves a copy of the server's folder for later.
-    pub(crate) fn store_copy(&self, common: &SharedSettings) -> io::Result<()> {
-        copies::copy(&self.disk(common).join(self.name()), &self.saved_data_path(common))
+    pub(crate) fn store_copy(&self, settings: &SharedSettings) -> io::Result<()> {
+        copies::copy(&self.disk(settings).join(self.name()), &self.saved_data_path(settings))
     }
 
     pub(crate) fn name(&self) -> String {
@@ -148,73 +152,75 @@ impl Server {
 
     /// Returns whether it is an initial member of the cluster.
     pub(crate) fn is_initial_member(&self) -> bool {
-        self.came == JoinMode::Initial
+        self.join_mode == JoinMode::Initial
     }
 
     /// Returns the folder that represents its disk.
-    pub(crate) fn disk(&self, common: &SharedSettings) -> PathBuf {
-        disk(&common.folder, self.slot)
+    pub(crate) fn disk(&self, settings: &SharedSettings) -> PathBuf {
+        disk(&settings.folder, self.slot)
     }
 
     /// Returns the path at which the server's old data is saved.
-    fn saved_data_path(&self, common: &SharedSettings) -> PathBuf {
-        self.disk(common).with_extension("found-again")
+    fn saved_data_path(&self, settings: &SharedSettings) -> PathBuf {
+        self.disk(settings).with_extension("found-again")
     }
 
     /// Moves the server's data aside for later. The server must not be running.
-    pub(crate) fn store_disk(&self, common: &SharedSettings) -> io::Result<()> {
-        rename(&self.disk(common).join(self.name()), &self.saved_data_path(common))
+    pub(crate) fn store_disk(&self, settings: &SharedSettings) -> io::Result<()> {
+        rename(&self.disk(settings).join(self.name()), &self.saved_data_path(settings))
     }
 
     /// Restores the data that the server had before it lost its disk. The server must not be running.
-    pub(crate) fn restore_disk(&mut self, common: &SharedSettings) -> io::Result<()> {
-        let data = self.disk(common).join(self.name());
+    pub(crate) fn restore_disk(&mut self, settings: &SharedSettings) -> io::Result<()> {
+        let data = self.disk(settings).join(self.name());
         if data.exists() {
             fs::remove_dir_all(&data)?;
         }
         self.lost_data = false;
-        rename(&self.saved_data_path(common), &data)?;
+        rename(&self.saved_data_path(settings), &data)?;
         // This simulates the original disk returning, so hide the fact that the files were moved.
         copies::disguise_as_clone(&data)
     }
 
     /// Prepares the slot for a new server, which asks to join the cluster, possibly as a replacement for the old one.
     /// The previous server must not be running.
-    pub(crate) fn replace(&mut self, id: Id, instead: bool) {
-        self.came = JoinMode::Later { instead_of: instead.then_some(self.id) };
+    pub(crate) fn replace(&mut self, id: Id, swap_member: bool) {
+        self.join_mode = JoinMode::Later { replaces: swap_member.then_some(self.id) };
         (self.id, self.lost_data, self.is_joining) = (id, false, true);
     }
 
     /// Returns the options that describe the cluster.
     fn cluster_args(&self) -> Vec<String> {
-        let addresses = |list: &mut dyn Iterator<Item = String>| list.collect::<Vec<_>>().join(",");
-        let JoinMode::Later { instead_of } = self.came else {
-            let all = (1..).zip(&self.peer_addresses).map(|(id, address)| format!("{}={address}", Id(id)));
-            return vec![format!("--cluster-nodes={}", addresses(&mut { all }))];
+        let JoinMode::Later { replaces } = self.join_mode else {
+            let nodes = (1..).zip(&self.peer_addresses).map(|(id, address)| format!("{}={address}", Id(id)));
+            return vec![format!("--cluster-nodes={}", nodes.collect::<Vec<_>>().join(","))];
         };
-        let others = (0..).zip(&self.peer_addresses).filter(|(place, _)| *place != self.slot);
-        let others = addresses(&mut others.map(|(_, address)| address.to_string()));
-        let own =
+        let others = (0..).zip(&self.peer_addresses).filter(|(slot, _)| *slot != self.slot);
+        let others = others.map(|(_, address)| address.to_string()).collect::<Vec<_>>().join(",");
+        let arguments =
             [format!("--cluster-nodes={}={}", self.id, self.listen), format!("--cluster-join={others}")];
-        own.into_iter().chain(instead_of.map(|gone| format!("--cluster-replace={gone}"))).collect()
+        arguments
+            .into_iter()
+            .chain(replaces.map(|replaced| format!("--cluster-replace={replaced}")))
+            .collect()
     }
 
     /// Builds a `kvserver` subcommand with the options needed to find this server's data.
-    fn command(&self, common: &SharedSettings, clock: Clock, name: &str) -> Command {
+    fn command(&self, settings: &SharedSettings, clock: Clock, subcommand: &str) -> Command {
         let mut command = match clock {
-            Clock::Usual => labrpc::process::command(&common.program),
+            Clock::Usual => labrpc::process::command(&settings.program),
             Clock::Ahead(seconds) => {
                 let mut command = labrpc::process::command("unshare");
                 let seconds = seconds.to_string();
                 command.args(["--time", "--monotonic", &seconds, "--boottime", &seconds]);
-                command.arg(&common.program);
+                command.arg(&settings.program);
                 command
             }
         };
-        command.args([name, "--id", &self.name(), "--api-listen", "off"]);
-        command.args(["--cluster-name", &common.cluster]).args(self.cluster_args());
+        command.args([subcommand, "--id", &self.name(), "--api-listen", "off"]);
+        command.args(["--cluster-name", &settings.cluster]).args(self.cluster_args());
         command.args(["--cluster-listen", &self.listen.to_string()]);
-        command.arg("--storage-data").arg(self.disk(common));
+        command.arg("--storage-data").arg(self.disk(settings));
         if self.host.is_some() {
             // The network is private.
             command.arg("--security-unprotected");
@@ -224,25 +230,25 @@ impl Server {
 
     /// Turns this server into a single-member cluster. The server must not be running. Returns the command's output, or
     /// the reason it failed.
-    pub(crate) fn recover(&self, common: &SharedSettings) -> io::Result<Result<String, String>> {
-        self.run_recover(common, &["--yes"])
+    pub(crate) fn recover(&self, settings: &SharedSettings) -> io::Result<Result<String>> {
+        self.run_recover(settings, &["--yes"])
     }
 
     /// Returns the last log entry of a stopped server, as `kvserver recover` prints it.
-    pub(crate) fn last_entry(&self, common: &SharedSettings) -> io::Result<Result<LastEntry, String>> {
-        let (Ok(output) | Err(output)) = self.run_recover(common, &[])?;
-        Ok(LastEntry::find_in(&output).ok_or(output))
+    pub(crate) fn last_entry(&self, settings: &SharedSettings) -> io::Result<Result<LastEntry>> {
+        let output = self.run_recover(settings, &[])?.unwrap_or_else(|error| error.to_string());
+        Ok(LastEntry::find_in(&output).context(output))
     }
 
-    fn run_recover(&self, common: &SharedSettings, arguments: &[&str]) -> io::Result<Result<String, String>> {
-        let mut command = self.command(common, Clock::Usual, "recover");
+    fn run_recover(&self, settings: &SharedSettings, arguments: &[&str]) -> io::Result<Result<String>> {
+        let mut command = self.command(settings, Clock::Usual, "recover");
         let mut run = || command.args(arguments).stdin(Stdio::null()).output();
         let Output { status, stdout, stderr } = match &self.host {
             Some(host) => host.run(run)?,
             None => run()?,
         };
-        let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-        Ok(if status.success() { Ok(said(&stdout)) } else { Err(said(&stderr)) })
+        let decode = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+        Ok(if status.success() { Ok(decode(&stdout)) } else { Err(anyhow!(decode(&stderr))) })
     }
 
     /// Returns the process ID if the server is running.
@@ -250,24 +256,24 @@ impl Server {
         self.process.as_ref().map(Process::id)
     }
 
-    pub(crate) fn log(&self, common: &SharedSettings) -> PathBuf {
-        common.folder.join(format!("{}{}.log", self.name(), if self.is_copy { "-copy" } else { "" }))
+    pub(crate) fn log(&self, settings: &SharedSettings) -> PathBuf {
+        settings.folder.join(format!("{}{}.log", self.name(), if self.is_copy { "-copy" } else { "" }))
     }
 
     /// Starts the server with its existing data, unless it is already running.
-    pub(crate) fn start(&mut self, common: &SharedSettings, clock: Clock) -> io::Result<()> {
+    pub(crate) fn start(&mut self, settings: &SharedSettings, clock: Clock) -> io::Result<()> {
         if self.process.is_some() {
             return Ok(());
         }
-        let mut command = self.command(common, clock, "run");
+        let mut command = self.command(settings, clock, "run");
         command.arg("--until-stdin-closes");
         // Use small limits, so that even a short run takes snapshots.
         command.args(["--storage-snapshot-size", "24KiB", "--storage-trailing-entries", "100"]);
         // A server that has lost its disk would restart at incarnation 1 and write to the same trace file again.
-        if common.traced && !self.lost_data {
-            command.arg("--storage-trace").arg(common.folder.join(self.name()));
+        if settings.traced && !self.lost_data {
+            command.arg("--storage-trace").arg(settings.folder.join(self.name()));
         }
-        let log = File::options().create(true).append(true).open(self.log(common))?;
+        let log = File::options().create(true).append(true).open(self.log(settings))?;
         // Ctrl-C in the terminal is meant for this process, which stops the servers.
         command.process_group(0);
         self.process = Some(match &self.host {
@@ -325,12 +331,12 @@ impl Server {
     /// Asks the server to shut down and waits for it. Kills it if that takes too long.
     pub(crate) fn shut_down(&mut self) -> io::Result<Shutdown> {
         self.request_stop();
-        let since = Instant::now();
+        let start = Instant::now();
         while self.process.is_some() {
             if let Some(status) = self.exit_status() {
                 return Ok(if status.success() { Shutdown::Orderly } else { Shutdown::Failed(status) });
             }
-            if since.elapsed() > SHUTDOWN_TIMEOUT {
+            if start.elapsed() > SHUTDOWN_TIMEOUT {
                 return self.kill().map(|()| Shutdown::Killed(SHUTDOWN_TIMEOUT));
             }
             thread::sleep(Duration::from_millis(10));
@@ -348,13 +354,13 @@ impl Server {
 
 /// Moves a file or folder, even across file systems.
 fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    let done = Command::new("mv").arg(from).arg(to).status()?;
-    if done.success() { Ok(()) } else { Err(io::Error::other(format!("cannot move {}", from.display()))) }
+    let status = Command::new("mv").arg(from).arg(to).status()?;
+    if status.success() { Ok(()) } else { Err(io::Error::other(format!("cannot move {}", from.display()))) }
 }
 
 /// Returns the folder that represents the disk of the server in this slot.
-pub(crate) fn disk(folder: &Path, place: usize) -> PathBuf {
-    folder.join(format!("data/disk{}", place + 1))
+pub(crate) fn disk(folder: &Path, slot: usize) -> PathBuf {
+    folder.join(format!("data/disk{}", slot + 1))
 }
 
 impl Drop for Server {
@@ -391,7 +397,8 @@ mod tests {
     #[test]
     fn only_a_prompt_exit_for_lack_of_space_is_excused() {
         let full = format!("error: s1 cannot start: {}", io::Error::from(Errno::ENOSPC));
-        let (soon, late) = (Duration::from_millis(30), Duration::from_secs(5));
+        let soon = Duration::from_millis(30);
+        let late = Duration::from_secs(5);
         assert!(is_late_exit_after_full_disk(&full, soon));
         assert!(!is_late_exit_after_full_disk(&full, late));
         assert!(!is_late_exit_after_full_disk(&format!("{full}; thread 's1' panicked"), soon));

@@ -1,6 +1,7 @@
 //! After the clients have finished: reads every key, and compares the servers' data.
 
 use crate::store_clients;
+use anyhow::{Result, anyhow, ensure};
 use kv_cluster::protocol::Consistency;
 use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use kvclient::KvClient;
@@ -18,8 +19,8 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct FinalReads {
     /// What the store clients observed.
     pub(crate) store: Option<store_clients::Observations>,
-    /// The number of keys that could not be read, with the last error.
-    pub(crate) unread: Option<(usize, String)>,
+    /// Why a key could not be read.
+    pub(crate) read_error: Option<String>,
     /// The data that every server holds and its applied index, or how the servers differ.
     pub(crate) state: Result<(u64, BTreeMap<String, String>), Mismatch>,
 }
@@ -37,24 +38,24 @@ pub(crate) enum Mismatch {
 pub(crate) type AppliedState = (u64, BTreeMap<String, String>);
 
 pub(crate) async fn settle(mut client: KvClient, cluster: &Cluster, keys: &[String]) -> FinalReads {
-    let (mut unread, mut last) = (0, String::new());
+    let mut read_error = None;
     for key in keys {
-        if let Err(why) = client.get(key).await {
-            (unread, last) = (unread + 1, why.to_string());
+        if let Err(error) = client.get(key).await {
+            read_error = Some(error.to_string());
             // The other reads would take just as long.
             break;
         }
     }
     client.stop();
-    let until = Instant::now() + CONVERGENCE_TIMEOUT;
+    let deadline = Instant::now() + CONVERGENCE_TIMEOUT;
     let state = loop {
-        let found = compare(cluster).await;
-        if !matches!(found, Err(Mismatch::Lagging(_))) || Instant::now() > until {
-            break found;
+        let result = compare(cluster).await;
+        if !matches!(result, Err(Mismatch::Lagging(_))) || Instant::now() > deadline {
+            break result;
         }
         sleep(Duration::from_millis(50)).await;
     };
-    FinalReads { store: None, unread: (unread > 0).then_some((unread, last)), state }
+    FinalReads { store: None, read_error, state }
 }
 
 async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
@@ -62,57 +63,59 @@ async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
     for (address, node) in cluster.nodes() {
         // Ask for the ID, because the server at this address may be a replacement.
         let status = node.status(context()).await;
-        let status =
-            status.map_err(|why| Mismatch::Lagging(format!("{address}: {}", describe_rpc_error(&why))))?;
-        let number = status.server;
-        let held = read(node)
+        let status = status
+            .map_err(|error| Mismatch::Lagging(format!("{address}: {}", describe_rpc_error(&error))))?;
+        let server = status.server;
+        let state = read(node)
             .await
-            .map_err(|why| Mismatch::Lagging(format!("cannot read data from {number}: {why}")))?;
-        let Some((other, before)) = &first else {
-            first = Some((number, held));
+            .map_err(|error| Mismatch::Lagging(format!("cannot read data from {server}: {error}")))?;
+        let Some((other, first_state)) = &first else {
+            first = Some((server, state));
             continue;
         };
-        if held.0 != before.0 {
-            let (one, two) = (before.0, held.0);
-            let why = format!(
-                "{other} has applied the log up to index {one}, but {number} has applied it up to \
-                index {two}"
+        if state.0 != first_state.0 {
+            let first_index = first_state.0;
+            let index = state.0;
+            let reason = format!(
+                "{other} has applied the log up to index {first_index}, but {server} has applied it up to \
+                index {index}"
             );
-            return Err(Mismatch::Lagging(why));
+            return Err(Mismatch::Lagging(reason));
         }
-        if let Some(why) = difference((*other, &before.1), (number, &held.1)) {
-            return Err(Mismatch::State(format!("after entry {} {why}", held.0)));
+        if let Some(reason) = difference((*other, &first_state.1), (server, &state.1)) {
+            return Err(Mismatch::State(format!("after entry {} {reason}", state.0)));
         }
     }
-    first.map(|(_, held)| held).ok_or_else(|| Mismatch::Lagging("there are no servers".to_owned()))
+    first.map(|(_, state)| state).ok_or_else(|| Mismatch::Lagging("there are no servers".to_owned()))
 }
 
 /// Describes the first key on which two servers differ.
 fn difference(
-    (one, held): (Server, &BTreeMap<String, String>),
-    (other, holds): (Server, &BTreeMap<String, String>),
+    (server, data): (Server, &BTreeMap<String, String>),
+    (other, other_data): (Server, &BTreeMap<String, String>),
 ) -> Option<String> {
-    let key = held.keys().chain(holds.keys()).find(|key| held.get(*key) != holds.get(*key))?;
-    let value = |held: &BTreeMap<String, String>| {
-        held.get(key).map_or("nothing".to_owned(), |value| format!("{value:?}"))
+    let key = data.keys().chain(other_data.keys()).find(|key| data.get(*key) != other_data.get(*key))?;
+    let value = |data: &BTreeMap<String, String>| {
+        data.get(key).map_or("nothing".to_owned(), |value| format!("{value:?}"))
     };
-    Some(format!("{key} holds {} on {one}, but {} on {other}", value(held), value(holds)))
+    Some(format!("{key} holds {} on {server}, but {} on {other}", value(data), value(other_data)))
 }
 
 /// Reads all of a server's data as of a single index.
-pub(crate) async fn read(node: &NodeClient) -> Result<AppliedState, String> {
-    let (mut all, mut after, mut index) = (BTreeMap::new(), None, None);
+pub(crate) async fn read(node: &NodeClient) -> Result<AppliedState> {
+    let mut data = BTreeMap::new();
+    let mut after = None;
+    let mut index = None;
     loop {
         let page = node.list(context(), String::new(), after.take(), u32::MAX, Consistency::Stale).await;
-        let page = page.map_err(|why| describe_rpc_error(&why))?.map_err(|why| why.to_string())?;
-        if *index.get_or_insert(page.how.index) != page.how.index {
-            return Err("its state is still changing".to_owned());
-        }
-        all.extend(page.keys);
+        let page = page.map_err(|error| anyhow!(describe_rpc_error(&error)))?;
+        let page = page.map_err(|error| anyhow!("{error}"))?;
+        ensure!(*index.get_or_insert(page.how.index) == page.how.index, "its state is still changing");
+        data.extend(page.keys);
         if !page.more {
-            return Ok((page.how.index, all));
+            return Ok((page.how.index, data));
         }
-        after = all.last_key_value().map(|(key, _)| key.clone());
+        after = data.last_key_value().map(|(key, _)| key.clone());
     }
 }
 
@@ -125,9 +128,10 @@ mod tests {
         let state = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
         };
-        let (one, two) = (state(&[("a", "1"), ("b", "2")]), state(&[("a", "1")]));
-        assert_eq!(difference((Server(1), &one), (Server(2), &one)), None);
-        let said = difference((Server(1), &one), (Server(3), &two));
-        assert_eq!(said.as_deref(), Some("b holds \"2\" on s1, but nothing on s3"));
+        let full = state(&[("a", "1"), ("b", "2")]);
+        let partial = state(&[("a", "1")]);
+        assert_eq!(difference((Server(1), &full), (Server(2), &full)), None);
+        let description = difference((Server(1), &full), (Server(3), &partial));
+        assert_eq!(description.as_deref(), Some("b holds \"2\" on s1, but nothing on s3"));
     }
 }

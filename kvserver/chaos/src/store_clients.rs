@@ -6,7 +6,7 @@
 //!   the lock until it revokes the lease, or until the lease expires by the client's own clock.
 
 use crate::finding::Finding;
-use crate::phase::Phase;
+use crate::phase::{Phase, should_continue};
 use kv_cluster::protocol::{Consistency, Events, NodeError, StoreResult};
 use kv_cluster::{Cluster, NodeClient};
 use kv_store::{
@@ -46,7 +46,7 @@ pub(crate) struct Observations {
     /// For each watcher, the next expected revision. All earlier revisions have been received.
     next_revision: Vec<Revision>,
     /// The periods in which a client held the lock.
-    held: Vec<(Instant, Instant)>,
+    lock_periods: Vec<(Instant, Instant)>,
     /// Why the observations cannot be checked, if the final read failed.
     error: Option<String>,
 }
@@ -61,23 +61,15 @@ struct KeyNames {
 }
 
 async fn execute(cluster: &Cluster, command: Command) -> Result<Answer, NodeError> {
-    let ask = async |node: &NodeClient| node.execute(context(), command.clone()).await;
+    let call = async |node: &NodeClient| node.execute(context(), command.clone()).await;
     cluster
-        .send_once(Instant::now() + REQUEST_TIMEOUT, ask)
+        .send_once(Instant::now() + REQUEST_TIMEOUT, call)
         .await?
-        .map_err(|why| NodeError::Invalid(why.to_string()))
+        .map_err(|error| NodeError::Invalid(error.to_string()))
 }
 
 fn put(key: &str, value: &str, lease: LeaseId) -> Operation {
     Operation::Put(Put { key: key.into(), value: Some(value.into()), lease: Some(lease), previous: false })
-}
-
-/// Waits for `pause`, and then returns whether the client should continue.
-async fn should_continue(phase: &mut watch::Receiver<Phase>, pause: Duration) -> bool {
-    if phase.wait_for(|phase| *phase != Phase::Wait).await.is_ok() {
-        sleep(pause).await;
-    }
-    phase.has_changed().is_ok() && *phase.borrow() == Phase::Work
 }
 
 async fn run_writer(
@@ -85,18 +77,19 @@ async fn run_writer(
     names: KeyNames,
     number: u64,
     mut phase: watch::Receiver<Phase>,
-    seen: SharedObservations,
+    observations: SharedObservations,
 ) {
     let mut random = Pcg64Mcg::seed_from_u64(number);
     for count in 0_u64.. {
         if !should_continue(&mut phase, Duration::from_millis(random.random_range(10..60))).await {
             return;
         }
-        let (value, place) = (format!("{number}.{count}"), random.random_range(0..5));
-        let both = ["a", "b"].map(|half| put(&format!("{}{place}/{half}", names.transactions), &value, 0));
-        let txn = Txn { success: both.to_vec(), ..Txn::default() };
+        let value = format!("{number}.{count}");
+        let pair = random.random_range(0..5);
+        let puts = ["a", "b"].map(|half| put(&format!("{}{pair}/{half}", names.transactions), &value, 0));
+        let txn = Txn { success: puts.to_vec(), ..Txn::default() };
         if let Ok(answer) = execute(&cluster, Command::Do(Operation::Txn(txn))).await {
-            seen.borrow_mut().written.push((answer.revision, value));
+            observations.borrow_mut().written.push((answer.revision, value));
         }
     }
 }
@@ -106,16 +99,17 @@ async fn run_lock_client(
     names: KeyNames,
     number: u64,
     mut phase: watch::Receiver<Phase>,
-    seen: SharedObservations,
+    observations: SharedObservations,
 ) {
     let mut random = Pcg64Mcg::seed_from_u64(number << 32);
     while should_continue(&mut phase, Duration::from_millis(random.random_range(20..200))).await {
-        let (lease, asked) = (random.random_range(1..=LeaseId::MAX), Instant::now());
+        let lease = random.random_range(1..=LeaseId::MAX);
+        let requested_at = Instant::now();
         if execute(&cluster, Command::Grant { lease, seconds: LEASE_TTL_SECONDS }).await.is_err() {
             continue;
         }
         // The holder's own clock determines the minimum duration of the lease.
-        let ends = asked + Duration::from_secs(LEASE_TTL_SECONDS.unsigned_abs());
+        let expires_at = requested_at + Duration::from_secs(LEASE_TTL_SECONDS.unsigned_abs());
         let compare = Compare {
             keys: Keys::One(names.lock.as_str().into()),
             is: Relation::Equal,
@@ -123,45 +117,47 @@ async fn run_lock_client(
         };
         let txn =
             Txn { compare: vec![compare], success: vec![put(&names.lock, "", lease)], failure: Vec::new() };
-        let taken = execute(&cluster, Command::Do(Operation::Txn(txn))).await;
-        if matches!(taken, Ok(Answer { done: Done::Txn(true, _), .. })) && Instant::now() < ends {
+        let response = execute(&cluster, Command::Do(Operation::Txn(txn))).await;
+        if matches!(response, Ok(Answer { done: Done::Txn(true, _), .. })) && Instant::now() < expires_at {
             let from = Instant::now();
             sleep(Duration::from_millis(random.random_range(10..500))).await;
-            seen.borrow_mut().held.push((from, Instant::now().min(ends)));
+            observations.borrow_mut().lock_periods.push((from, Instant::now().min(expires_at)));
         }
         let _ = execute(&cluster, Command::Revoke(lease)).await;
     }
 }
 
-/// Watches the keys, rotating through the servers, until revision `last` is known and has been received.
+/// Watches the keys, rotating through the servers, until revision `last_revision` is known and has been received.
 async fn run_watcher(
     cluster: Rc<Cluster>,
     names: KeyNames,
-    place: usize,
-    last: watch::Receiver<Revision>,
-    seen: SharedObservations,
+    watcher: usize,
+    last_revision: watch::Receiver<Revision>,
+    observations: SharedObservations,
 ) {
-    let (keys, mut from, mut server) = (Keys::with_prefix(names.transactions.as_bytes()), 2, place);
-    let end = async {
-        let mut last = last.clone();
+    let keys = Keys::with_prefix(names.transactions.as_bytes());
+    let mut from = 2;
+    let mut server = watcher;
+    let timeout = async {
+        let mut last_revision = last_revision.clone();
         // An error means that the run was aborted.
-        let _ = last.wait_for(|last| *last > 0).await;
+        let _ = last_revision.wait_for(|last_revision| *last_revision > 0).await;
         sleep(CATCH_UP_TIMEOUT).await;
     };
-    let listening = async {
-        while *last.borrow() == 0 || from <= *last.borrow() {
+    let receive = async {
+        while *last_revision.borrow() == 0 || from <= *last_revision.borrow() {
             let nodes = cluster.nodes();
             let (_, node) = &nodes[server % nodes.len()];
-            let told: Result<StoreResult<Events>, RpcError> =
+            let response: Result<StoreResult<Events>, RpcError> =
                 node.events(context(), keys.clone(), Some(from), 300).await;
-            if let Ok(Ok(Err(Refusal::Compacted(oldest)))) = told
-                && seen.borrow().received[place].is_empty()
+            if let Ok(Ok(Err(Refusal::Compacted(oldest)))) = response
+                && observations.borrow().received[watcher].is_empty()
             {
                 // A recovered cluster starts with a revision far above the previous ones.
                 from = oldest;
                 continue;
             }
-            let Ok(Ok(Ok(Events { events, next }))) = told else {
+            let Ok(Ok(Ok(Events { events, next }))) = response else {
                 server += 1;
                 sleep(Duration::from_millis(20)).await;
                 continue;
@@ -169,81 +165,94 @@ async fn run_watcher(
             // Switch to another server from time to time.
             server += usize::from(next % 16 == 0);
             from = next;
-            let mut seen = seen.borrow_mut();
-            seen.next_revision[place] = next;
+            let mut observations = observations.borrow_mut();
+            observations.next_revision[watcher] = next;
             for event in events {
                 let Event::Put(pair, _) = event else { continue };
                 let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-                seen.received[place].push((pair.modified, text(&pair.key), text(&pair.value)));
+                observations.received[watcher].push((pair.modified, text(&pair.key), text(&pair.value)));
             }
         }
     };
     tokio::select! {
-        () = listening => {}
-        () = end => {}
+        () = receive => {}
+        () = timeout => {}
     }
 }
 
 /// Runs the clients until their phase ends, and then waits until the watchers have received everything.
 pub(crate) async fn run_clients(
     cluster: Rc<Cluster>,
-    keys: char,
+    key_prefix: char,
     phase: watch::Receiver<Phase>,
 ) -> Observations {
-    let names = KeyNames { transactions: format!("txn-{keys}/"), lock: format!("lock-{keys}") };
-    let seen = SharedObservations::default();
-    seen.borrow_mut().received = vec![Vec::new(); WATCHERS];
-    seen.borrow_mut().next_revision = vec![2; WATCHERS];
-    let (last, told) = watch::channel(0);
-    let (mut busy, mut watchers) = (JoinSet::new(), JoinSet::new());
+    let names = KeyNames { transactions: format!("txn-{key_prefix}/"), lock: format!("lock-{key_prefix}") };
+    let observations = SharedObservations::default();
+    observations.borrow_mut().received = vec![Vec::new(); WATCHERS];
+    observations.borrow_mut().next_revision = vec![2; WATCHERS];
+    let (last_revision, last_receiver) = watch::channel(0);
+    let mut workers = JoinSet::new();
+    let mut watchers = JoinSet::new();
     for number in 1..=WRITERS {
-        busy.spawn_local(run_writer(cluster.clone(), names.clone(), number, phase.clone(), seen.clone()));
-    }
-    for number in 1..=LOCK_CLIENTS {
-        busy.spawn_local(run_lock_client(
+        workers.spawn_local(run_writer(
             cluster.clone(),
             names.clone(),
             number,
             phase.clone(),
-            seen.clone(),
+            observations.clone(),
         ));
     }
-    for place in 0..WATCHERS {
-        watchers.spawn_local(run_watcher(cluster.clone(), names.clone(), place, told.clone(), seen.clone()));
+    for number in 1..=LOCK_CLIENTS {
+        workers.spawn_local(run_lock_client(
+            cluster.clone(),
+            names.clone(),
+            number,
+            phase.clone(),
+            observations.clone(),
+        ));
     }
-    while busy.join_next().await.is_some() {}
+    for slot in 0..WATCHERS {
+        watchers.spawn_local(run_watcher(
+            cluster.clone(),
+            names.clone(),
+            slot,
+            last_receiver.clone(),
+            observations.clone(),
+        ));
+    }
+    while workers.join_next().await.is_some() {}
     if *phase.borrow() == Phase::End {
         let read = Read { only_count: true, ..Read::of(Keys::all()) };
-        let ask = async |node: &NodeClient| node.find(context(), read.clone(), Consistency::Strong).await;
-        match cluster.send_once(Instant::now() + CATCH_UP_TIMEOUT, ask).await {
+        let call = async |node: &NodeClient| node.find(context(), read.clone(), Consistency::Strong).await;
+        match cluster.send_once(Instant::now() + CATCH_UP_TIMEOUT, call).await {
             Ok(Ok(answer)) => {
-                last.send_replace(answer.revision);
+                last_revision.send_replace(answer.revision);
                 while watchers.join_next().await.is_some() {}
             }
-            Ok(Err(why)) => seen.borrow_mut().error = Some(why.to_string()),
-            Err(why) => seen.borrow_mut().error = Some(why.to_string()),
+            Ok(Err(error)) => observations.borrow_mut().error = Some(error.to_string()),
+            Err(error) => observations.borrow_mut().error = Some(error.to_string()),
         }
     }
     watchers.abort_all();
-    seen.take()
+    observations.take()
 }
 
 impl Observations {
     /// Checks the observations.
     pub(crate) fn judge(&self) -> Vec<Finding> {
-        if let Some(why) = &self.error {
+        if let Some(reason) = &self.error {
             return vec![Finding::inconclusive(format!(
-                "cannot check transactions, watches and locks: {why}"
+                "cannot check transactions, watches and locks: {reason}"
             ))];
         }
-        let wrong: Vec<String> = self
+        let violations: Vec<String> = self
             .check_revisions()
             .into_iter()
             .chain(self.check_events())
             .chain(self.check_mutual_exclusion())
             .collect();
-        if !wrong.is_empty() {
-            return wrong.into_iter().map(|sentence| Finding::failed(sentence, "")).collect();
+        if !violations.is_empty() {
+            return violations.into_iter().map(|message| Finding::failed(message, "")).collect();
         }
         if self.written.is_empty() {
             return vec![Finding::inconclusive("no transaction succeeded, so the watches were not tested")];
@@ -253,39 +262,41 @@ impl Observations {
              the lock was acquired {} times, never by two clients at once",
             self.written.len(),
             self.received.len(),
-            self.held.len()
+            self.lock_periods.len()
         ))]
     }
 
     fn check_revisions(&self) -> Option<String> {
-        let mut by = BTreeMap::new();
+        let mut values = BTreeMap::new();
         self.written.iter().find_map(|(revision, value)| {
-            let other = by.insert(revision, value)?;
+            let other = values.insert(revision, value)?;
             Some(format!("revision {revision} was assigned twice: to {other} and to {value}"))
         })
     }
 
     fn check_events(&self) -> Option<String> {
-        for (number, (heard, until)) in (1..).zip(self.received.iter().zip(&self.next_revision)) {
-            for two in heard.windows(2) {
-                let [(before, one, _), (after, other, _)] = two else { continue };
-                if before > after || (before == after && one >= other) {
+        for (number, (events, until)) in (1..).zip(self.received.iter().zip(&self.next_revision)) {
+            for pair in events.windows(2) {
+                let [(before, earlier_key, _), (after, later_key, _)] = pair else { continue };
+                if before > after || (before == after && earlier_key >= later_key) {
                     return Some(format!(
-                        "watcher {number} received {other} at revision {after} after {one} at {before}"
+                        "watcher {number} received {later_key} at revision {after} after {earlier_key} at {before}"
                     ));
                 }
             }
-            let mut by: BTreeMap<Revision, Vec<&String>> = BTreeMap::new();
-            heard.iter().for_each(|(revision, _, value)| by.entry(*revision).or_default().push(value));
+            let mut values_by_revision: BTreeMap<Revision, Vec<&String>> = BTreeMap::new();
+            events.iter().for_each(|(revision, _, value)| {
+                values_by_revision.entry(*revision).or_default().push(value)
+            });
             if let Some((revision, halves)) =
-                by.iter().find(|(_, halves)| halves.len() != 2 || halves[0] != halves[1])
+                values_by_revision.iter().find(|(_, halves)| halves.len() != 2 || halves[0] != halves[1])
             {
                 return Some(format!(
                     "watcher {number} received a partial transaction at revision {revision}: {halves:?}"
                 ));
             }
             let is_lost = |(revision, value): &&(Revision, String)| {
-                revision < until && by.get(revision).is_none_or(|halves| *halves[0] != *value)
+                revision < until && values_by_revision.get(revision).is_none_or(|halves| *halves[0] != *value)
             };
             if let Some((revision, value)) = self.written.iter().find(is_lost) {
                 return Some(format!(
@@ -297,11 +308,11 @@ impl Observations {
     }
 
     fn check_mutual_exclusion(&self) -> Option<String> {
-        let mut held = self.held.clone();
-        held.sort_unstable();
-        let both = held.windows(2).find(|two| two[1].0 < two[0].1)?;
-        let long = both[0].1.min(both[1].1) - both[1].0;
-        Some(format!("two clients held the lock at the same time for {} ms", long.as_millis()))
+        let mut periods = self.lock_periods.clone();
+        periods.sort_unstable();
+        let overlapping = periods.windows(2).find(|pair| pair[1].0 < pair[0].1)?;
+        let overlap = overlapping[0].1.min(overlapping[1].1) - overlapping[1].0;
+        Some(format!("two clients held the lock at the same time for {} ms", overlap.as_millis()))
     }
 }
 
@@ -310,39 +321,48 @@ mod tests {
     use super::*;
 
     fn sample_observations() -> Observations {
-        let heard = |revision: Revision, value: &str| {
+        let events = |revision: Revision, value: &str| {
             ["a", "b"].map(|half| (revision, format!("txn/{half}"), value.to_owned()))
         };
         Observations {
             written: vec![(2, "x".to_owned()), (4, "y".to_owned())],
-            received: vec![[heard(2, "x"), heard(4, "y")].concat()],
+            received: vec![[events(2, "x"), events(4, "y")].concat()],
             next_revision: vec![5],
             ..Observations::default()
         }
     }
 
-    fn assert_fails_with(seen: &Observations, words: &str) {
-        let findings = seen.judge();
-        let is_said =
-            |one: &Finding| matches!(one, Finding::Failed { sentence, .. } if sentence.contains(words));
-        assert!(findings.iter().any(is_said), "{words}: {findings:?}");
+    fn assert_fails_with(observations: &Observations, expected: &str) {
+        let findings = observations.judge();
+        let is_expected = |finding: &Finding| match finding {
+            Finding::Failed { message, .. } => message.contains(expected),
+            _ => false,
+        };
+        assert!(findings.iter().any(is_expected), "{expected}: {findings:?}");
     }
 
     #[test]
     fn lost_duplicate_and_partial_events_are_found() {
         assert!(matches!(sample_observations().judge()[..], [Finding::Passed { .. }]));
-        let with = |change: fn(&mut Observations)| {
-            let mut seen = sample_observations();
-            change(&mut seen);
-            seen
+        let modified = |change: fn(&mut Observations)| {
+            let mut observations = sample_observations();
+            change(&mut observations);
+            observations
         };
-        assert_fails_with(&with(|seen| drop(seen.received[0].drain(2..))), "did not receive y");
-        assert_fails_with(&with(|seen| seen.received[0].extend_from_within(..)), "after");
-        assert_fails_with(&with(|seen| drop(seen.received[0].pop())), "a partial transaction");
-        assert_fails_with(&with(|seen| seen.written[1].0 = 2), "assigned twice");
-        let (now, ms) = (Instant::now(), Duration::from_millis);
-        let mut both = sample_observations();
-        both.held = vec![(now + ms(50), now + ms(80)), (now, now + ms(60))];
-        assert_fails_with(&both, "two clients held the lock at the same time for 10 ms");
+        assert_fails_with(
+            &modified(|observations| drop(observations.received[0].drain(2..))),
+            "did not receive y",
+        );
+        assert_fails_with(&modified(|observations| observations.received[0].extend_from_within(..)), "after");
+        assert_fails_with(
+            &modified(|observations| drop(observations.received[0].pop())),
+            "a partial transaction",
+        );
+        assert_fails_with(&modified(|observations| observations.written[1].0 = 2), "assigned twice");
+        let now = Instant::now();
+        let ms = Duration::from_millis;
+        let mut overlapping = sample_observations();
+        overlapping.lock_periods = vec![(now + ms(50), now + ms(80)), (now, now + ms(60))];
+        assert_fails_with(&overlapping, "two clients held the lock at the same time for 10 ms");
     }
 }

@@ -5,6 +5,7 @@ use crate::conditions::Conditions;
 use crate::disks::{DiskThrottle, unshare_mounts};
 use crate::fault::Kind;
 use crate::network::Network;
+use anyhow::{Result, anyhow, bail, ensure};
 use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -14,12 +15,12 @@ use std::thread;
 ///
 /// # Errors
 /// Returns an error that says what is missing.
-pub fn check_hosts_supported() -> Result<(), String> {
+pub fn check_hosts_supported() -> Result<()> {
     // Try every kind of rule that a fault may need.
     let fault_conditions = Conditions { cut: true, lost: 1, bytes_per_second: 1, ..Conditions::default() };
     Network::open(1, true, 0)
         .and_then(|network| network.begin(0, vec![(0, 1)], fault_conditions))
-        .map_err(|why| format!("requires root, and the programs `ip` and `nft` ({why})"))
+        .map_err(|error| anyhow!("requires root, and the programs `ip` and `nft` ({error})"))
 }
 
 /// Checks whether this machine supports a kind of fault, given the servers' data folder and whether they run on
@@ -27,30 +28,29 @@ pub fn check_hosts_supported() -> Result<(), String> {
 ///
 /// # Errors
 /// Returns an error that says what is missing.
-pub fn check_fault_supported(kind: Kind, folder: &Path, hosts: bool) -> Result<(), String> {
+pub fn check_fault_supported(kind: Kind, folder: &Path, hosts: bool) -> Result<()> {
     match kind {
-        Kind::Vanish if !hosts => Err("requires separate hosts (`--network hosts`)".to_owned()),
-        Kind::Delay if hosts => Err("requires proxies (`--network proxies`)".to_owned()),
+        Kind::Vanish if !hosts => bail!("requires separate hosts (`--network hosts`)"),
+        Kind::Delay if hosts => bail!("requires proxies (`--network proxies`)"),
         Kind::Clock => {
-            let tried = Command::new("unshare")
+            let status = Command::new("unshare")
                 .args(["--time", "--monotonic", "1", "--boottime", "1", "true"])
                 .stderr(Stdio::null())
                 .status();
-            if tried.is_ok_and(|status| status.success()) {
-                Ok(())
-            } else {
-                Err("requires root and `unshare`, to give processes their own clock (a time namespace)"
-                    .to_owned())
-            }
+            ensure!(
+                status.is_ok_and(|status| status.success()),
+                "requires root and `unshare`, to give processes their own clock (a time namespace)"
+            );
+            Ok(())
         }
-        Kind::SlowDisk => DiskThrottle::new(folder).map(drop).map_err(|why| {
-            format!("requires root, cgroups v1 and a real disk under {} ({why})", folder.display())
+        Kind::SlowDisk => DiskThrottle::new(folder).map(drop).map_err(|error| {
+            anyhow!("requires root, cgroups v1 and a real disk under {} ({error})", folder.display())
         }),
         // Mount namespaces are per thread, so probe on a new thread to leave the current one unaffected.
         Kind::FullDisk => thread::spawn(unshare_mounts)
             .join()
             .unwrap_or_else(|_| Err(io::Error::other("it panicked")))
-            .map_err(|why| format!("requires root, to mount a small disk ({why})")),
+            .map_err(|error| anyhow!("requires root, to mount a small disk ({error})")),
         _ => Ok(()),
     }
 }

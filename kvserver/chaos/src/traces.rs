@@ -1,11 +1,12 @@
 //! Merges the traces from all servers, incarnations and clients into one run, and checks it against the rules.
 
+use anyhow::{Context, Result, anyhow};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use tracecheck::read::Reader;
-use tracecheck::schema::{Event, Header, Node, Record, Stamp};
+use tracecheck::schema::{Durability, Event, Header, Node, Record, RunId, SCHEMA, Server, Stamp};
 use tracecheck::{Offline, Verdict, explain_violation};
 
 /// The results of checking the rules.
@@ -19,11 +20,24 @@ pub(crate) struct RuleResults {
     pub(crate) inconclusive: Vec<String>,
 }
 
+/// Returns the header of a cluster's traces. The first `voters` of its `servers` are the initial members.
+pub(crate) fn header(cluster: &str, voters: u8, servers: u8) -> Header {
+    Header {
+        schema: SCHEMA,
+        run: RunId { name: cluster.to_owned(), seed: 0 },
+        kit: env!("CARGO_PKG_VERSION").to_owned(),
+        voters: (1..=voters).map(Server).collect(),
+        servers: (1..=servers).map(Server).collect(),
+        scripted: Vec::new(),
+        durability: Durability::Real,
+    }
+}
+
 /// Checks the traces in a folder.
 ///
 /// # Errors
 /// Returns an error naming the file if a trace cannot be read.
-pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults, String> {
+pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults> {
     let mut records = Vec::new();
     for path in files(folder)? {
         read(&path, header, &mut records)?;
@@ -40,53 +54,52 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults, Strin
         offline.push(line, record.clone());
     }
     let (verdicts, _) = offline.finish(false);
-    let mut judged = RuleResults::default();
-    let mut witnesses: BTreeMap<Stamp, &Record> = BTreeMap::new();
-    let wanted: Vec<Stamp> =
+    let mut results = RuleResults::default();
+    let witness_stamps: Vec<Stamp> =
         verdicts.failed().flat_map(|violation| &violation.witnesses).map(|witness| witness.at).collect();
-    if !wanted.is_empty() {
-        witnesses.extend(
-            records.iter().filter(|record| wanted.contains(&record.at)).map(|record| (record.at, record)),
-        );
-    }
+    let witnesses: BTreeMap<Stamp, &Record> = records
+        .iter()
+        .filter(|record| witness_stamps.contains(&record.at))
+        .map(|record| (record.at, record))
+        .collect();
     for (rule, verdict) in verdicts.iter() {
         match verdict {
-            Verdict::Pass(times) => judged.held = (judged.held.0 + 1, judged.held.1 + times),
+            Verdict::Pass(checks) => results.held = (results.held.0 + 1, results.held.1 + checks),
             Verdict::Vacuous => {}
             // K6 is linearizability. All clients of a run belong to one process, and their history is checked
             // separately.
             Verdict::Unknown(_) if rule.id == "K6" => {}
-            Verdict::Unknown(why) => judged.inconclusive.push(format!("{}: {why}", rule.id)),
+            Verdict::Unknown(reason) => results.inconclusive.push(format!("{}: {reason}", rule.id)),
             Verdict::Fail(violation) => {
                 let proof = explain_violation(violation, |at| witnesses.get(&at).copied());
-                judged.broken.push((violation.to_string(), proof));
+                results.broken.push((violation.to_string(), proof));
             }
         }
     }
-    Ok(judged)
+    Ok(results)
 }
 
-fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let entries = folder.read_dir().map_err(|why| format!("cannot read {}: {why}", folder.display()))?;
+fn files(folder: &Path) -> Result<Vec<PathBuf>> {
+    let entries = folder.read_dir().with_context(|| format!("cannot read {}", folder.display()))?;
     let paths = entries.flatten().map(|entry| entry.path());
     let mut paths: Vec<PathBuf> =
-        paths.filter(|path| path.extension().is_some_and(|it| it == "jsonl")).collect();
+        paths.filter(|path| path.extension().is_some_and(|extension| extension == "jsonl")).collect();
     paths.sort();
     Ok(paths)
 }
 
 /// Adds the records of a file. The last line may be incomplete if the process was killed.
-fn read(path: &Path, common: &Header, records: &mut Vec<Record>) -> Result<(), String> {
-    let failed = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
-    let file = File::open(path).map_err(|why| failed(&why))?;
+fn read(path: &Path, expected: &Header, records: &mut Vec<Record>) -> Result<()> {
+    let file_error = |error: &dyn std::fmt::Display| anyhow!("{}: {error}", path.display());
+    let file = File::open(path).map_err(|error| file_error(&error))?;
     let (header, mut reader) = match Reader::open(BufReader::new(file)) {
         Ok(opened) => opened,
-        Err(why) if why.is_cut() || why.line == 0 => return Ok(()),
-        Err(why) => return Err(failed(&why)),
+        Err(error) if error.is_cut() || error.line == 0 => return Ok(()),
+        Err(error) => return Err(file_error(&error)),
     };
     // Servers that joined later appear in only some of the traces.
-    if (Header { servers: common.servers.clone(), ..header }) != *common {
-        return Err(failed(
+    if (Header { servers: expected.servers.clone(), ..header }) != *expected {
+        return Err(file_error(
             &"its header differs from the clients' trace; it may be left over from an earlier \
             run",
         ));
@@ -96,8 +109,8 @@ fn read(path: &Path, common: &Header, records: &mut Vec<Record>) -> Result<(), S
             // The merged run gets its own `RunEnd` event.
             Ok((_, record)) if matches!(record.event, Event::RunEnd { .. }) => {}
             Ok((_, record)) => records.push(record),
-            Err(why) if why.is_cut() => break,
-            Err(why) => return Err(failed(&why)),
+            Err(error) if error.is_cut() => break,
+            Err(error) => return Err(file_error(&error)),
         }
     }
     Ok(())

@@ -2,6 +2,7 @@
 //!
 //! Exit codes: 0 only the unsafe servers lost a write, 1 any other outcome, 2 the lesson could not be run.
 
+use anyhow::{Context, bail};
 use chaos::{Lesson, Outcome, run_lesson};
 use clap::{Parser, ValueEnum};
 use std::env;
@@ -35,29 +36,29 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(why) => {
-            eprintln!("error: {why}");
+            eprintln!("error: {why:#}");
             ExitCode::from(2)
         }
     }
 }
 
 /// Runs the lesson. Returns whether only the unsafe servers lost a write.
-fn run(arguments: &Arguments) -> Result<bool, String> {
+fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let lesson = match arguments.lesson {
         LessonName::NoJoint => Lesson::NoJoint,
         LessonName::EarlyVote => Lesson::EarlyVote,
     };
-    let own = env::current_exe().map_err(|why| why.to_string())?;
+    let own = env::current_exe()?;
     let out = match &arguments.out {
         Some(out) if out.exists() => {
-            return Err(format!("{} already exists; choose a new directory with --out", out.display()));
+            bail!("{} already exists; choose a new directory with --out", out.display());
         }
         Some(out) => out.clone(),
         None => {
             let out =
                 own.parent().and_then(Path::parent).unwrap_or(Path::new("target")).join("raftlab/lesson");
             if out.exists() {
-                fs::remove_dir_all(&out).map_err(|why| format!("cannot delete {}: {why}", out.display()))?;
+                fs::remove_dir_all(&out).with_context(|| format!("cannot delete {}", out.display()))?;
             }
             out
         }
@@ -69,7 +70,7 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
         let outcome =
             run_lesson(lesson, &own.with_file_name(program), cluster, &out.join(cluster), &mut tell)?;
         print(&outcome);
-        Ok::<_, String>(outcome)
+        anyhow::Ok(outcome)
     };
     let wrong = play("kvserver-lesson", lesson.mode())?;
     let right = play("kvserver", "safe")?;

@@ -12,32 +12,32 @@ pub(crate) fn hosts_that_are_cut_off_do_not_reach_each_other_until_the_fault_end
     });
     let host = |number| network.host(number).expect("a host");
     let address = network.servers[0];
-    let _listens = host(0).run(|| TcpListener::bind(address)).expect("it has the port to itself");
-    let reach = || host(1).run(|| TcpStream::connect_timeout(&address, Duration::from_millis(500)));
-    reach().expect("the server is reachable");
+    let _listener = host(0).run(|| TcpListener::bind(address)).expect("it has the port to itself");
+    let connect = || host(1).run(|| TcpStream::connect_timeout(&address, Duration::from_millis(500)));
+    connect().expect("the server is reachable");
     let cut = Conditions { cut: true, ..Conditions::default() };
     network.begin(1, vec![(0, 1)], cut).expect("rules can be set");
-    reach().expect_err("the answer is lost");
+    connect().expect_err("the answer is lost");
     network.end(1).expect("rules can be set");
-    reach().expect("the server is reachable again");
+    connect().expect("the server is reachable again");
 }
 
 /// Runs on a separate thread, so that the test binary's other threads keep their usual mounts.
 pub(crate) fn a_full_disk_has_space_again_after_it_is_cleared() {
-    let done = std::thread::spawn(|| {
+    let thread = std::thread::spawn(|| {
         if unshare_mounts().is_err() {
             testkit::missing("only root can mount file systems");
         }
         let folder = tempfile::tempdir().expect("a folder");
         let disk = folder.path().join("s1");
-        let small = SmallDisk::new(&disk).expect("it is mounted");
-        small.fill().expect("it can be filled");
-        let full = fs::write(disk.join("more"), vec![1; 1 << 20]).expect_err("the disk is full");
-        assert_eq!(full.kind(), ErrorKind::StorageFull);
-        small.clear().expect("space can be freed");
+        let small_disk = SmallDisk::new(&disk).expect("it is mounted");
+        small_disk.fill().expect("it can be filled");
+        let error = fs::write(disk.join("more"), vec![1; 1 << 20]).expect_err("the disk is full");
+        assert_eq!(error.kind(), ErrorKind::StorageFull);
+        small_disk.clear().expect("space can be freed");
         fs::write(disk.join("more"), vec![1; 1 << 20]).expect("there is space again");
-        drop(small);
+        drop(small_disk);
         assert_eq!(fs::read(disk.join("more")).expect("it was preserved").len(), 1 << 20);
     });
-    done.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
 }

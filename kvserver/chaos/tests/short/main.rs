@@ -13,7 +13,7 @@ fn main() -> std::process::ExitCode {
         machine::hosts_that_are_cut_off_do_not_reach_each_other_until_the_fault_ends,
         machine::a_full_disk_has_space_again_after_it_is_cleared,
     ];
-    for kind in chaos::Kind::ALL {
+    for kind in <chaos::Kind as clap::ValueEnum>::value_variants().iter().copied() {
         tests.push((
             format!("runs::survives_{kind}").replace('-', "_"),
             Box::new(move || runs::survives(kind)),

@@ -54,8 +54,8 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
         Finding::Passed { .. } => None,
         // Limits in real time can be missed on a busy machine. Servers that never recover also fail the other checks.
         Finding::TimedOut { .. } => None,
-        Finding::Inconclusive { sentence } => Some(format!("inconclusive: {sentence}")),
-        Finding::Failed { sentence, proof } => Some(format!("{sentence}\n{proof}")),
+        Finding::Inconclusive { message } => Some(format!("inconclusive: {message}")),
+        Finding::Failed { message, proof } => Some(format!("{message}\n{proof}")),
     };
     let mut problems: Vec<String> = report.findings.iter().filter_map(problem).collect();
     let omitted = faults.iter().filter(|kind| !report.faults.iter().any(|fault| fault.kind == **kind));
@@ -86,15 +86,15 @@ pub(crate) fn survives(kind: Kind) {
     run(3, times.find(fits).expect("every fault fits into 20 s"), &[kind]);
 }
 
-/// Returns the processes whose command line contains this folder, except `but`.
-fn processes(folder: &Path, but: u32) -> Vec<String> {
-    let named = folder.to_string_lossy().into_owned();
-    let all = fs::read_dir("/proc").expect("processes can be listed").flatten();
-    let commands = all.filter(|entry| entry.file_name() != *but.to_string()).filter_map(|entry| {
+/// Returns the processes whose command line contains this folder, except `excluded`.
+fn processes(folder: &Path, excluded: u32) -> Vec<String> {
+    let folder_name = folder.to_string_lossy().into_owned();
+    let entries = fs::read_dir("/proc").expect("processes can be listed").flatten();
+    let commands = entries.filter(|entry| entry.file_name() != *excluded.to_string()).filter_map(|entry| {
         let command = fs::read(entry.path().join("cmdline")).ok()?;
         Some(String::from_utf8_lossy(&command).replace('\0', " "))
     });
-    commands.filter(|command| command.contains(&named)).collect()
+    commands.filter(|command| command.contains(&folder_name)).collect()
 }
 
 /// Starts a run in which servers are paused most of the time.
@@ -112,9 +112,9 @@ pub(crate) fn no_server_outlives_a_run_that_is_stopped_or_killed() {
         wait_until("three servers are running", || processes(folder.path(), run.id()).len() == 3);
         // Wait long enough for one of the servers to be paused.
         thread::sleep(Duration::from_secs(3));
-        let sent =
+        let status =
             Command::new("kill").args([signal, &run.id().to_string()]).status().expect("`kill` is installed");
-        assert!(sent.success());
+        assert!(status.success());
         let status = run.wait().expect("the run exits");
         if signal == "-INT" {
             assert_eq!(status.code(), Some(3), "nothing was checked");

@@ -20,27 +20,27 @@ pub enum RunError {
 }
 
 impl From<io::Error> for RunError {
-    fn from(why: io::Error) -> RunError {
-        RunError::Failed(format!("the run cannot continue: {why}"))
+    fn from(error: io::Error) -> RunError {
+        RunError::Failed(format!("the run cannot continue: {error}"))
     }
 }
 
 /// Paces the main loop, and measures how long this process goes unscheduled.
 pub(crate) struct Ticker<'a> {
-    asked_to_end: &'a AtomicBool,
+    interrupted: &'a AtomicBool,
     last: Instant,
     pub(crate) unscheduled: Duration,
 }
 
 impl Ticker<'_> {
-    pub(crate) fn new(asked_to_end: &AtomicBool) -> Ticker<'_> {
-        Ticker { asked_to_end, last: Instant::now(), unscheduled: Duration::ZERO }
+    pub(crate) fn new(interrupted: &AtomicBool) -> Ticker<'_> {
+        Ticker { interrupted, last: Instant::now(), unscheduled: Duration::ZERO }
     }
 
     pub(crate) fn next(&mut self) -> Result<(), RunError> {
         thread::sleep(TICK_INTERVAL);
         self.unscheduled = self.unscheduled.max(self.last.elapsed().saturating_sub(TICK_INTERVAL));
         self.last = Instant::now();
-        if self.asked_to_end.load(Ordering::Relaxed) { Err(RunError::Interrupted) } else { Ok(()) }
+        if self.interrupted.load(Ordering::Relaxed) { Err(RunError::Interrupted) } else { Ok(()) }
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct ActiveFault {
     /// The index of the affected server.
     victim: usize,
     /// Whether it affects all other servers as well.
-    all: bool,
+    affects_all: bool,
     /// A description of the fault.
     pub(crate) text: String,
     /// The server whose turn it is in a rolling restart.
@@ -38,14 +38,14 @@ pub(crate) struct ActiveFault {
     /// The disk loss, including what happens to the other servers in the meantime.
     loss: DiskLoss,
     /// The number of completed steps.
-    done: usize,
+    steps_done: usize,
 }
 
 /// The cluster under test, and the means to inject faults into it.
 pub(crate) struct Testbed {
-    pub(crate) common: SharedSettings,
+    pub(crate) settings: SharedSettings,
     pub(crate) servers: Vec<Server>,
-    pub(crate) seen: Arc<Mutex<ClusterStatus>>,
+    pub(crate) cluster_status: Arc<Mutex<ClusterStatus>>,
     pub(crate) active: Vec<ActiveFault>,
     /// Servers that stopped unexpectedly, one sentence each.
     pub(crate) failures: Vec<String>,
@@ -70,17 +70,17 @@ impl Testbed {
     pub(crate) fn begin(&mut self, number: usize, planned: PlannedFault) -> io::Result<Option<&ActiveFault>> {
         // A clone cannot be distinguished from an original that is isolated or down, so no other fault is allowed at
         // the same time.
-        let is_alone = |kind| matches!(kind, Kind::CopiedFolder | Kind::OutdatedCopy);
-        if self.active.iter().any(|active| is_alone(planned.kind) || is_alone(active.planned.kind)) {
+        let is_exclusive = |kind| matches!(kind, Kind::CopiedFolder | Kind::OutdatedCopy);
+        if self.active.iter().any(|active| is_exclusive(planned.kind) || is_exclusive(active.planned.kind)) {
             return Ok(None);
         }
-        let leader = lock(&self.seen).leader();
-        let wanted = match planned.whom {
+        let leader = lock(&self.cluster_status).leader();
+        let preferred = match planned.target {
             Target::Leader => leader.unwrap_or(planned.draw as usize % self.servers.len()),
             Target::Server(number) => number.into(),
         };
         let count = self.servers.len();
-        let mut candidates = (0..count).map(|next| (wanted + next) % count);
+        let mut candidates = (0..count).map(|next| (preferred + next) % count);
         let victim = match planned.kind {
             Kind::Kill | Kind::Vanish | Kind::Pause | Kind::Clock => {
                 candidates.find(|victim| self.is_unaffected(*victim))
@@ -91,46 +91,48 @@ impl Testbed {
             Kind::FullDisk => {
                 candidates.find(|victim| self.is_unaffected(*victim) && self.small_disks.contains_key(victim))
             }
-            Kind::Rolling => candidates.all(|server| self.is_unaffected(server)).then_some(wanted),
+            Kind::Rolling => candidates.all(|server| self.is_unaffected(server)).then_some(preferred),
             Kind::LostDisk
             | Kind::LostMajority
             | Kind::CopiedFolder
             | Kind::OutdatedCopy
             | Kind::DamagedSnapshot => {
-                let can_be = self.has_full_membership() && usize::from(self.last_id) + count < u8::MAX.into();
-                (can_be && candidates.all(|server| self.is_unaffected(server))).then_some(wanted)
+                let is_possible =
+                    self.has_full_membership() && usize::from(self.last_id) + count < u8::MAX.into();
+                (is_possible && candidates.all(|server| self.is_unaffected(server))).then_some(preferred)
             }
             // Losing another server could mean losing quorum permanently.
-            Kind::Members => (!self.has_unrecovered_disk_loss()).then_some(wanted),
+            Kind::Members => (!self.has_unrecovered_disk_loss()).then_some(preferred),
             // The other servers reach a new server directly, bypassing the proxies.
             Kind::Cut | Kind::OneWay | Kind::SlowLine => {
-                let is_between =
-                    self.network.host(wanted).is_some() || self.servers.iter().all(Server::is_initial_member);
-                is_between.then_some(wanted)
+                let is_affected = self.network.host(preferred).is_some()
+                    || self.servers.iter().all(Server::is_initial_member);
+                is_affected.then_some(preferred)
             }
-            _ => Some(wanted),
+            _ => Some(preferred),
         };
         let Some(victim) = victim else { return Ok(None) };
         // Occasionally simulate a power failure on all servers.
-        let all = planned.kind == Kind::Kill
+        let affects_all = planned.kind == Kind::Kill
             && planned.draw.is_multiple_of(5)
             && (0..count).all(|server| self.is_unaffected(server));
         let names = self.names();
         let loss = DiskLoss::new(planned.kind, planned.draw, victim, &names);
-        let text = if all {
+        let text = if affects_all {
             self.servers.iter_mut().try_for_each(Server::kill)?;
             "kill all servers".to_owned()
         } else {
             self.inject(number, planned, victim, &names)?
         };
-        let alike = all || matches!(planned.kind, Kind::Rolling | Kind::Delay | Kind::Loss);
+        let is_symmetric = affects_all || matches!(planned.kind, Kind::Rolling | Kind::Delay | Kind::Loss);
         let role = match leader {
             Some(leader) if loss.lost().contains(&leader) => format!(" ({} leads)", names[leader]),
-            Some(leader) if leader == victim && !alike => " (leads)".to_owned(),
+            Some(leader) if leader == victim && !is_symmetric => " (leads)".to_owned(),
             _ => String::new(),
         };
         let text = text + &loss.text + &role;
-        let active = ActiveFault { number, planned, victim, all, text, turn: None, loss, done: 0 };
+        let active =
+            ActiveFault { number, planned, victim, affects_all, text, turn: None, loss, steps_done: 0 };
         self.active.push(active);
         Ok(self.active.last())
     }
@@ -148,14 +150,16 @@ impl Testbed {
 
     /// Returns whether every server is a voter according to the leader, with no membership change in progress.
     pub(crate) fn has_full_membership(&self) -> bool {
-        let seen = lock(&self.seen);
-        let Some((_, status)) = seen.leader().and_then(|leader| seen.servers[leader].as_ref()) else {
+        let cluster_status = lock(&self.cluster_status);
+        let Some((_, status)) =
+            cluster_status.leader().and_then(|leader| cluster_status.servers[leader].as_ref())
+        else {
             return false;
         };
-        let votes = |id| status.members.iter().any(|member| member.server == id && member.votes);
+        let is_voter = |id| status.members.iter().any(|member| member.server == id && member.votes);
         !status.changing
             && status.members.len() == self.servers.len()
-            && self.servers.iter().all(|server| votes(server.id))
+            && self.servers.iter().all(|server| is_voter(server.id))
             && self.removals.values().all(TemporaryRemoval::is_finished)
     }
 
@@ -165,7 +169,7 @@ impl Testbed {
         !self.servers[server].is_joining
             && self.active.iter().all(|active| match active.planned.kind {
                 Kind::Kill | Kind::Vanish | Kind::Clock | Kind::Pause | Kind::FullDisk => {
-                    active.victim != server && !active.all
+                    active.victim != server && !active.affects_all
                 }
                 Kind::Rolling
                 | Kind::LostDisk
@@ -184,11 +188,11 @@ impl Testbed {
         victim: usize,
         names: &[String],
     ) -> io::Result<String> {
-        let (draw, name) = (planned.draw, &names[victim]);
-        let NetworkFault { links: ways, conditions, text } =
-            NetworkFault::new(planned.kind, draw, victim, names);
-        if !ways.is_empty() {
-            self.network.begin(number, ways, conditions)?;
+        let draw = planned.draw;
+        let name = &names[victim];
+        let NetworkFault { links, conditions, text } = NetworkFault::new(planned.kind, draw, victim, names);
+        if !links.is_empty() {
+            self.network.begin(number, links, conditions)?;
         }
         match planned.kind {
             Kind::Kill => self.servers[victim].kill().map(|()| format!("kill {name}")),
@@ -199,39 +203,40 @@ impl Testbed {
             Kind::Clock => {
                 let hours = draw_between(draw, 1, 1000);
                 self.servers[victim].kill()?;
-                self.servers[victim].start(&self.common, Clock::Ahead(hours * 3600))?;
+                self.servers[victim].start(&self.settings, Clock::Ahead(hours * 3600))?;
                 Ok(format!("set {name}'s clock {hours} h ahead"))
             }
             Kind::Rolling => Ok("restart the servers one at a time".to_owned()),
             Kind::SlowDisk => {
                 let writes = draw_between(draw, 3, 60);
-                if let (Some(brake), Some(process)) = (&self.throttle, self.servers[victim].pid()) {
-                    brake.throttle(process, writes)?;
+                if let (Some(throttle), Some(process)) = (&self.throttle, self.servers[victim].pid()) {
+                    throttle.throttle(process, writes)?;
                 }
                 Ok(format!("limit {name} to {writes} writes per second"))
             }
             Kind::FullDisk => self.fill_disk(victim, draw.is_multiple_of(2)),
             Kind::Members => {
                 let clients = self.servers.len();
-                let (common, network) = (&self.common, &self.network);
+                let settings = &self.settings;
+                let network = &self.network;
                 let id = self.servers[victim].id;
-                let away =
-                    TemporaryRemoval::begin(&common.cluster, &network.servers, id, network.host(clients))?;
-                self.removals.insert(number, away);
+                let removal =
+                    TemporaryRemoval::begin(&settings.cluster, &network.servers, id, network.host(clients))?;
+                self.removals.insert(number, removal);
                 Ok(format!("remove {name}"))
             }
             Kind::CopiedFolder => {
                 let is_clone = draw.is_multiple_of(2);
-                let mut copy = self.servers[victim].copy(&self.common, is_clone)?;
-                copy.start(&self.common, Clock::Usual)?;
+                let mut copy = self.servers[victim].copy(&self.settings, is_clone)?;
+                copy.start(&self.settings, Clock::Usual)?;
                 self.copies.insert(number, copy);
-                let what = if is_clone { "clone the disk" } else { "copy the folder" };
-                Ok(format!("{what} of {name}, and run the copy alongside the original"))
+                let action = if is_clone { "clone the disk" } else { "copy the folder" };
+                Ok(format!("{action} of {name}, and run the copy alongside the original"))
             }
             Kind::DamagedSnapshot => {
                 self.servers[victim].kill()?;
-                damage_snapshot(&self.servers[victim].disk(&self.common).join(name))?;
-                self.servers[victim].start(&self.common, Clock::Usual)?;
+                damage_snapshot(&self.servers[victim].disk(&self.settings).join(name))?;
+                self.servers[victim].start(&self.settings, Clock::Usual)?;
                 Ok(format!("damage {name}'s newest snapshot"))
             }
             // These proceed step by step.
@@ -245,33 +250,33 @@ impl Testbed {
         let server = &mut self.servers[victim];
         if restarts {
             server.kill()?;
-            server.start(&self.common, Clock::Usual)?;
+            server.start(&self.settings, Clock::Usual)?;
         }
-        let more = if restarts { ", which restarts" } else { "" };
-        Ok(format!("fill the disk on {}{more}", server.name()))
+        let suffix = if restarts { ", which restarts" } else { "" };
+        Ok(format!("fill the disk on {}{suffix}", server.name()))
     }
 
     /// Ends a fault.
     pub(crate) fn end(&mut self, number: usize) -> io::Result<()> {
-        let Some(place) = self.active.iter().position(|active| active.number == number) else {
+        let Some(position) = self.active.iter().position(|active| active.number == number) else {
             return Ok(());
         };
-        let mut ended = self.active.remove(place);
-        self.run_due_steps(&mut ended, u64::MAX)?;
-        let ActiveFault { planned, victim, all, loss, .. } = ended;
+        let mut fault = self.active.remove(position);
+        self.run_due_steps(&mut fault, u64::MAX)?;
+        let ActiveFault { planned, victim, affects_all, loss, .. } = fault;
         self.network.end(number)?;
         match planned.kind {
-            Kind::Kill if all => {
-                self.servers.iter_mut().try_for_each(|server| server.start(&self.common, Clock::Usual))
+            Kind::Kill if affects_all => {
+                self.servers.iter_mut().try_for_each(|server| server.start(&self.settings, Clock::Usual))
             }
-            Kind::Kill | Kind::Vanish => self.servers[victim].start(&self.common, Clock::Usual),
+            Kind::Kill | Kind::Vanish => self.servers[victim].start(&self.settings, Clock::Usual),
             Kind::Pause => self.servers[victim].resume(),
             Kind::Clock => {
                 self.servers[victim].kill()?;
-                self.servers[victim].start(&self.common, Clock::Usual)
+                self.servers[victim].start(&self.settings, Clock::Usual)
             }
             Kind::Members => {
-                self.removals.get(&number).inspect(|away| away.request_rejoin());
+                self.removals.get(&number).inspect(|removal| removal.request_rejoin());
                 Ok(())
             }
             Kind::LostDisk | Kind::OutdatedCopy => self.replace(&loss.lost(), true),
@@ -282,14 +287,14 @@ impl Testbed {
                 self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::clear)?;
                 self.servers[victim].disk_cleared = Some(Instant::now());
                 // It may have stopped because of the full disk.
-                self.servers[victim].start(&self.common, Clock::Usual)
+                self.servers[victim].start(&self.settings, Clock::Usual)
             }
             // A server that has not stopped by now has timed out, so kill it.
             Kind::Rolling => self.servers.iter_mut().try_for_each(|server| {
                 if server.stop_requested {
                     server.kill()?
                 }
-                server.start(&self.common, Clock::Usual)
+                server.start(&self.settings, Clock::Usual)
             }),
             _ => Ok(()),
         }
@@ -303,50 +308,51 @@ impl Testbed {
             self.failures.push(format!("a copy of {}'s folder was not rejected", copy.name()));
         }
         copy.kill()?;
-        remove(&copy.disk(&self.common))
+        remove(&copy.disk(&self.settings))
     }
 
     /// Monitors the servers: continues a rolling restart, and restarts servers that stopped unexpectedly.
-    pub(crate) fn supervise(&mut self, since_ms: u64) -> io::Result<()> {
+    pub(crate) fn supervise(&mut self, now_ms: u64) -> io::Result<()> {
         let mut active = std::mem::take(&mut self.active);
-        let gone_on = active.iter_mut().try_for_each(|active| self.run_due_steps(active, since_ms));
+        let result = active.iter_mut().try_for_each(|active| self.run_due_steps(active, now_ms));
         self.active = active;
-        gone_on?;
+        result?;
         if self.servers.iter().any(|server| server.is_joining) && self.has_full_membership() {
             self.servers.iter_mut().for_each(|server| server.is_joining = false);
         }
         for active in self.active.iter_mut().filter(|active| active.planned.kind == Kind::Rolling) {
-            let turn = (since_ms.saturating_sub(active.planned.at_ms) / ROLLING_STEP_MS) as usize;
+            let turn = (now_ms.saturating_sub(active.planned.at_ms) / ROLLING_STEP_MS) as usize;
             if turn < self.servers.len() && active.turn != Some(turn) {
                 active.turn = Some(turn);
                 self.servers[turn].request_stop();
             }
         }
         for (number, server) in self.servers.iter_mut().enumerate() {
-            let told = server.stop_requested;
+            let stop_requested = server.stop_requested;
             let Some(status) = server.exit_status() else { continue };
             // A server that cannot write or has lost its data may stop. It is restarted or replaced when the fault
             // ends.
-            let may_end = |active: &ActiveFault| {
+            let may_exit = |active: &ActiveFault| {
                 matches!(active.planned.kind, Kind::FullDisk | Kind::DamagedSnapshot)
                     && active.victim == number
             };
             // A server that has lost its disk may exit because the cluster refuses to admit it.
-            if server.lost_data || self.active.iter().any(may_end) {
+            if server.lost_data || self.active.iter().any(may_exit) {
                 continue;
             }
-            if !told || !status.success() {
-                let how = if told { "failed to shut down cleanly" } else { "stopped unexpectedly" };
-                let said = last_errors(&server.log(&self.common));
+            if !stop_requested || !status.success() {
+                let failure =
+                    if stop_requested { "failed to shut down cleanly" } else { "stopped unexpectedly" };
+                let errors = last_errors(&server.log(&self.settings));
                 if !server
                     .disk_cleared
                     .take()
-                    .is_some_and(|at| is_late_exit_after_full_disk(&said, at.elapsed()))
+                    .is_some_and(|at| is_late_exit_after_full_disk(&errors, at.elapsed()))
                 {
-                    self.failures.push(format!("{} {how} ({status}): {said}", server.name()));
+                    self.failures.push(format!("{} {failure} ({status}): {errors}", server.name()));
                 }
             }
-            server.start(&self.common, Clock::Usual)?;
+            server.start(&self.settings, Clock::Usual)?;
         }
         Ok(())
     }
@@ -354,64 +360,65 @@ impl Testbed {
     /// Performs the disk loss steps that are due.
     fn run_due_steps(&mut self, active: &mut ActiveFault, now_ms: u64) -> io::Result<()> {
         let planned = active.planned;
-        let thousandths = now_ms.saturating_sub(planned.at_ms).saturating_mul(1000) / planned.lasts_ms.max(1);
-        while let Some((_, act, place)) =
-            active.loss.steps.get(active.done).copied().filter(|(at, ..)| *at <= thousandths)
+        let thousandths =
+            now_ms.saturating_sub(planned.at_ms).saturating_mul(1000) / planned.duration_ms.max(1);
+        while let Some((_, action, slot)) =
+            active.loss.steps.get(active.steps_done).copied().filter(|(at, ..)| *at <= thousandths)
         {
-            active.done += 1;
-            let server = &mut self.servers[place];
-            match act {
+            active.steps_done += 1;
+            let server = &mut self.servers[slot];
+            match action {
                 Action::Kill => server.kill()?,
-                Action::Start => server.start(&self.common, Clock::Usual)?,
+                Action::Start => server.start(&self.settings, Clock::Usual)?,
                 Action::Pause => server.pause()?,
                 Action::Resume => server.resume()?,
-                Action::Copy => server.store_copy(&self.common)?,
+                Action::Copy => server.store_copy(&self.settings)?,
                 Action::RestoreCopy => {
                     server.kill()?;
-                    server.restore_disk(&self.common)?;
+                    server.restore_disk(&self.settings)?;
                     server.lost_data = true;
                 }
                 Action::EraseDisk => {
                     if planned.kind == Kind::LostMajority {
                         server.kill()?;
-                        server.store_disk(&self.common)?;
+                        server.store_disk(&self.settings)?;
                     }
-                    self.lose_disk(place)?
+                    self.lose_disk(slot)?
                 }
             }
-            if planned.kind == Kind::LostMajority && active.loss.lost().last() == Some(&place) {
+            if planned.kind == Kind::LostMajority && active.loss.lost().last() == Some(&slot) {
                 self.majority_lost_at.get_or_insert_with(Instant::now);
             }
         }
         Ok(())
     }
 
-    fn lose_disk(&mut self, place: usize) -> io::Result<()> {
-        let server = &mut self.servers[place];
+    fn lose_disk(&mut self, slot: usize) -> io::Result<()> {
+        let server = &mut self.servers[slot];
         server.kill()?;
         server.lost_data = true;
         // On a small disk, this folder is the mount point, so delete only its contents.
-        for entry in fs::read_dir(server.disk(&self.common))? {
+        for entry in fs::read_dir(server.disk(&self.settings))? {
             fs::remove_dir_all(entry?.path())?;
         }
         Ok(())
     }
 
-    /// Replaces these servers with new ones, as described in the operators' manual. `instead` means that the old
+    /// Replaces these servers with new ones, as described in the operators' manual. `swap_member` means that the old
     /// servers are still members and must be swapped out.
-    pub(crate) fn replace(&mut self, places: &[usize], instead: bool) -> io::Result<()> {
-        for place in places {
-            self.lose_disk(*place)?;
+    pub(crate) fn replace(&mut self, slots: &[usize], swap_member: bool) -> io::Result<()> {
+        for slot in slots {
+            self.lose_disk(*slot)?;
             self.last_id += 1;
-            self.servers[*place].replace(Id(self.last_id), instead);
-            self.servers[*place].start(&self.common, Clock::Usual)?;
+            self.servers[*slot].replace(Id(self.last_id), swap_member);
+            self.servers[*slot].start(&self.settings, Clock::Usual)?;
         }
         Ok(())
     }
 
     /// Shuts down all servers. Returns a message for each server that took too long.
     pub(crate) fn shut_down_all(&mut self) -> io::Result<Vec<String>> {
-        let mut slow = Vec::new();
+        let mut slow_shutdowns = Vec::new();
         for server in &mut self.servers {
             let name = server.name();
             match server.shut_down()? {
@@ -419,15 +426,15 @@ impl Testbed {
                 // The cluster refused to admit this server.
                 Shutdown::Failed(_) if server.lost_data => {}
                 Shutdown::Failed(status) => {
-                    let said = last_errors(&server.log(&self.common));
-                    self.failures.push(format!("{name} failed to shut down cleanly ({status}): {said}"));
+                    let errors = last_errors(&server.log(&self.settings));
+                    self.failures.push(format!("{name} failed to shut down cleanly ({status}): {errors}"));
                 }
-                Shutdown::Killed(after) => slow.push(format!(
+                Shutdown::Killed(timeout) => slow_shutdowns.push(format!(
                     "{name} was still running {} s after it was told to stop",
-                    after.as_secs()
+                    timeout.as_secs()
                 )),
             }
         }
-        Ok(slow)
+        Ok(slow_shutdowns)
     }
 }
