@@ -7,8 +7,7 @@ use browser::Browser;
 use labs::targets::{Binary, Workspace};
 use serde_json::json;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
@@ -257,15 +256,12 @@ pub(crate) fn requests_with_a_wrong_path_or_host_are_rejected() {
     let step = Step::start(&[]);
     let (address, path) =
         step.url.trim_start_matches("http://").split_once('/').expect("the URL has an address and a path");
-    let status_line = |path: &str, host: &str| {
-        let mut stream = TcpStream::connect(address).expect("the server accepts connections");
-        write!(stream, "GET /{path} HTTP/1.1\r\nHost: {host}\r\n\r\n").expect("the server reads");
-        let mut response = String::new();
-        stream.read_to_string(&mut response).expect("the server replies");
-        response.lines().next().unwrap_or_default().to_owned()
+    let status = |path: &str, host: &str| {
+        let request = testkit::http::Request::new("GET", &format!("/{path}")).headers([("Host", host)]);
+        request.send(address).expect("the server replies").status
     };
-    assert_eq!(status_line(path, address), "HTTP/1.1 200 OK");
-    assert_eq!(status_line("", address), "HTTP/1.1 404 Not Found");
+    assert_eq!(status(path, address), 200);
+    assert_eq!(status("", address), 404);
     // A foreign host name that resolves to this machine.
-    assert_eq!(status_line(path, "example.org"), "HTTP/1.1 404 Not Found");
+    assert_eq!(status(path, "example.org"), 404);
 }
