@@ -31,7 +31,10 @@ fn errors_are_one_sentence() {
         ),
         (&["page", "--check", "--soak", "x"], "cannot be used with"),
         (&["page", "--check", "--out", "gone.md"], "cannot read gone.md: "),
-        (&["reports", "--only", "60"], "60-heartbeat-timer-not-stopped is declared equivalent to the reference"),
+        (
+            &["reports", "--only", "60"],
+            "60-heartbeat-timer-not-stopped is declared equivalent to the reference",
+        ),
         (
             &["reports", "--check", "--only", "03"],
             "create it with `cargo kit reports --only \

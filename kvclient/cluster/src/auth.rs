@@ -1,6 +1,6 @@
 //! How clients prove who they are, and the requests that manage users and roles.
 
-use crate::json::{FieldError, bytes};
+use crate::json::bytes;
 use crate::tls::{ANY_SERVER, PeerCertificate};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -174,28 +174,15 @@ fn permission_json(permission: &Permission) -> Value {
     keys.chain([("access".to_owned(), json!(permission.access))]).collect::<Map<_, _>>().into()
 }
 
-/// Why a permission is invalid.
-#[derive(Debug, thiserror::Error)]
-pub enum PermissionError {
-    /// The JSON is malformed, or does not select keys in exactly one way.
-    #[error(
-        r#"expected {{"access":"read","prefix":"a/"}}; the access is read, write or readwrite, and the keys are a `key`, a `prefix`, or `from` with an optional `end`"#
-    )]
-    Malformed,
-    /// A key is invalid.
-    #[error(transparent)]
-    Field(#[from] FieldError),
-}
-
 /// Parses a permission in the format of [`Overview::to_json`]. The access may be missing.
 ///
 /// # Errors
-/// Returns an error if the JSON is invalid, or does not select keys in exactly one way.
-pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), PermissionError> {
-    let mut fields: BTreeMap<String, String> =
-        serde_json::from_slice(json).map_err(|_| PermissionError::Malformed)?;
+/// Returns a message if the JSON is invalid, or does not select keys in exactly one way.
+pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), String> {
+    const EXPECTED: &str = r#"expected {"access":"read","prefix":"a/"}; the access is read, write or readwrite, and the keys are a `key`, a `prefix`, or `from` with an optional `end`"#;
+    let mut fields: BTreeMap<String, String> = serde_json::from_slice(json).map_err(|_| EXPECTED)?;
     let access = fields.remove("access").map(|access| serde_json::from_value(access.to_lowercase().into()));
-    let access = access.transpose().map_err(|_| PermissionError::Malformed)?;
+    let access = access.transpose().map_err(|_| EXPECTED)?;
     let mut take_field = |name: &str| match (fields.remove(name), fields.remove(&format!("{name}Base64"))) {
         (None, None) => Ok(None),
         (text, base64) => bytes(name, text, base64).map(Some),
@@ -205,9 +192,9 @@ pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), Permissio
         (None, Some(prefix), None, None) => keys_with_prefix(&prefix),
         (None, None, Some(from), Some(end)) => Keys::Range(from, end),
         (None, None, Some(from), None) => Keys::From(from),
-        _ => return Err(PermissionError::Malformed),
+        _ => return Err(EXPECTED.to_owned()),
     };
-    if fields.is_empty() { Ok((access, keys)) } else { Err(PermissionError::Malformed) }
+    if fields.is_empty() { Ok((access, keys)) } else { Err(EXPECTED.to_owned()) }
 }
 
 #[cfg(test)]
@@ -228,11 +215,7 @@ mod tests {
             let access = [Access::Read, Access::Write, Access::ReadWrite][round % 3];
             for keys in ranges {
                 let printed = permission_json(&Permission { access, keys: keys.clone() }).to_string();
-                assert_eq!(
-                    parse_permission(printed.as_bytes()).ok(),
-                    Some((Some(access), keys)),
-                    "{printed}"
-                );
+                assert_eq!(parse_permission(printed.as_bytes()), Ok((Some(access), keys)), "{printed}");
             }
         }
         for invalid in

@@ -216,16 +216,16 @@ impl Cluster {
         &self,
         members: &BTreeMap<Server, String>,
         request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
-    ) -> BTreeMap<Server, Result<T, BroadcastError>> {
+    ) -> BTreeMap<Server, Result<T, String>> {
         let connect = |(server, address): (&Server, &String)| {
             (*server, Cluster::new(vec![address.clone()], self.options.clone()))
         };
         let requests = members.iter().map(connect).map(async |(server, connection)| {
             let (_, node) = &connection.nodes()[0];
-            (server, request(node).await.map_err(BroadcastError::Rpc))
+            (server, request(node).await.map_err(|error| describe_rpc_error(&error)))
         });
         let mut requests = requests.collect::<FuturesUnordered<_>>();
-        let no_response = || Err(BroadcastError::NoResponse);
+        let no_response = || Err("no response (other servers did respond)".to_owned());
         let mut results: BTreeMap<_, _> = members.keys().map(|server| (*server, no_response())).collect();
         results.extend(requests.next().await);
         while let Ok(Some(next)) = timeout(Duration::from_secs(1), requests.next()).await {
@@ -373,15 +373,4 @@ pub(crate) fn tcp_options(options: &Options) -> tcp::Options {
         call_timeout: options.timeout,
         ..tcp::Options::default()
     }
-}
-
-/// Why one server did not respond to a [broadcast](Cluster::broadcast).
-#[derive(Debug, thiserror::Error)]
-pub enum BroadcastError {
-    /// The call failed.
-    #[error("{}", describe_rpc_error(.0))]
-    Rpc(RpcError),
-    /// The server was much slower than the others.
-    #[error("no response (other servers did respond)")]
-    NoResponse,
 }

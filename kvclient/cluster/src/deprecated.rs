@@ -48,8 +48,7 @@ impl Cluster {
         members: &BTreeMap<Server, String>,
         request: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> BTreeMap<Server, Result<T, String>> {
-        let results = self.broadcast(members, request).await.into_iter();
-        results.map(|(server, result)| (server, result.map_err(|error| error.to_string()))).collect()
+        self.broadcast(members, request).await
     }
 
     #[deprecated(note = "use `discover`")]

@@ -102,11 +102,16 @@ pub struct Welcome {
     pub card: ServerIdentity,
 }
 
+/// Validates a server's response. Returns an error message to reject the server.
+pub type Check = Rc<dyn Fn(&Welcome) -> Result<(), String>>;
+
 /// The client's side of the handshake on each new connection. If either side rejects the other, the result is an error
 /// of kind `PermissionDenied` with a message.
 pub struct Handshake {
     /// The hello to send.
     pub hello: Hello,
+    /// Checks the response.
+    pub check: Check,
     /// The TLS configuration, if the cluster uses TLS.
     pub tls: Option<Tls>,
     /// The extension to send.
@@ -116,7 +121,7 @@ pub struct Handshake {
 impl Handshake {
     /// Creates a handshake that sends `hello` and accepts any server that does not reject it.
     pub fn new(hello: Hello, tls: Option<Tls>) -> Handshake {
-        Handshake { hello, tls, extension: Vec::new() }
+        Handshake { hello, check: Rc::new(|_| Ok(())), tls, extension: Vec::new() }
     }
 
     /// Identifies the caller as a client, which may log in with these credentials.
@@ -127,11 +132,12 @@ impl Handshake {
     /// Performs the handshake on a new connection.
     pub fn perform(&self, socket: Box<dyn Stream>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let hello = self.hello.clone();
+        let check = self.check.clone();
         let tls = self.tls.clone();
         let extension = self.extension.clone();
         Box::pin(async move {
             let (stream, reply) = call(socket, &hello, &extension, tls.as_ref()).await?;
-            reply.answer.map_err(denied)?;
+            check(&reply.answer.map_err(denied)?).map_err(denied)?;
             Ok(stream)
         })
     }

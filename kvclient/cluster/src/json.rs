@@ -15,9 +15,14 @@ use serde::{Deserialize, Serialize};
 /// `{"if":[{"key":"a","value":"1"}],"then":[{"put":{"key":"a","value":"2"}}],"else":[{"get":{"key":"a"}}]}`.
 ///
 /// # Errors
-/// Returns an error if the transaction is invalid.
-pub fn parse_transaction(json: &str) -> Result<Txn, TransactionError> {
-    serde_json::from_str::<Transaction>(json).map_err(TransactionError::Json)?.into_txn()
+/// Returns an error message if the transaction is invalid.
+pub fn parse_transaction(json: &str) -> Result<Txn, String> {
+    let read: Transaction = serde_json::from_str(json).map_err(|error| {
+        format!(
+            r#"invalid transaction: {error}. Expected something like {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
+        )
+    })?;
+    read.into_txn().map_err(|error| format!("invalid transaction: {error}"))
 }
 
 /// Formats a lease ID as etcd clients do: hexadecimal, with a sign if it is negative.
@@ -28,50 +33,27 @@ pub fn format_lease_id(lease: LeaseId) -> String {
 /// Parses a lease ID.
 ///
 /// # Errors
-/// Returns an error if the ID is invalid.
-pub fn parse_lease_id(text: &str) -> Result<LeaseId, FieldError> {
-    let lease = LeaseId::from_str_radix(text.trim(), 16).ok().filter(|lease| *lease != 0);
-    lease.ok_or_else(|| FieldError::LeaseId(text.to_owned()))
+/// Returns an error message if the ID is invalid.
+pub fn parse_lease_id(text: &str) -> Result<LeaseId, String> {
+    LeaseId::from_str_radix(text.trim(), 16).ok().filter(|lease| *lease != 0).ok_or_else(|| {
+        format!("invalid lease ID `{}`; expected a non-zero hexadecimal number", text.escape_debug())
+    })
 }
 
-/// Why a field is invalid.
+/// Why well-formed JSON is not a valid transaction.
 #[derive(Debug, thiserror::Error)]
-pub enum FieldError {
-    /// This text is not a lease ID.
-    #[error("invalid lease ID `{}`; expected a non-zero hexadecimal number", .0.escape_debug())]
-    LeaseId(String),
-    /// The base64 form of this field cannot be decoded.
-    #[error("invalid base64 in `{0}Base64`: {1}")]
-    Base64(String, base64::DecodeError),
-    /// This field is missing, or is given in both forms.
-    #[error("expected either `{0}` or `{0}Base64`")]
-    NotExactlyOneForm(String),
-}
-
-/// Why a transaction is invalid.
-#[derive(Debug, thiserror::Error)]
-pub enum TransactionError {
-    /// The JSON is malformed, or has the wrong structure.
-    #[error(
-        r#"invalid transaction: {0}. Expected something like {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
-    )]
-    Json(serde_json::Error),
-    /// A condition has no operand, or several.
-    #[error(
-        "invalid transaction: a condition needs exactly one of value, exists, version, created, revision or lease"
-    )]
+enum TransactionError {
+    #[error("a condition needs exactly one of value, exists, version, created, revision or lease")]
     Operands,
-    /// An operation has both a key and a prefix.
-    #[error("invalid transaction: expected either `key` or `prefix`")]
+    #[error("expected either `key` or `prefix`")]
     KeyOrPrefix,
-    /// A field is invalid.
-    #[error("invalid transaction: {0}")]
-    Field(FieldError),
+    #[error("{0}")]
+    Field(String),
 }
 
-impl From<FieldError> for TransactionError {
-    fn from(error: FieldError) -> TransactionError {
-        TransactionError::Field(error)
+impl From<String> for TransactionError {
+    fn from(message: String) -> TransactionError {
+        TransactionError::Field(message)
     }
 }
 
@@ -233,14 +215,15 @@ fn keys(
 /// Returns the bytes of a field that is given either as text or as base64.
 ///
 /// # Errors
-/// Returns an error if the field is missing, is given in both forms, or contains invalid base64.
-pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, FieldError> {
+/// Returns an error message if the field is missing, is given in both forms, or contains invalid base64.
+pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
     match (text, base64) {
         (Some(text), None) => Ok(text.as_bytes().into()),
-        (None, Some(code)) => {
-            STANDARD.decode(code).map(Bytes::from).map_err(|error| FieldError::Base64(name.to_owned(), error))
-        }
-        _ => Err(FieldError::NotExactlyOneForm(name.to_owned())),
+        (None, Some(code)) => STANDARD
+            .decode(code)
+            .map(Bytes::from)
+            .map_err(|error| format!("invalid base64 in `{name}Base64`: {error}")),
+        _ => Err(format!("expected either `{name}` or `{name}Base64`")),
     }
 }
 
@@ -403,7 +386,7 @@ mod tests {
             ("nonsense", "invalid transaction:"),
         ] {
             let error = parse_transaction(json).expect_err("accepted an invalid transaction");
-            assert!(error.to_string().contains(words), "{json}: {error}");
+            assert!(error.contains(words), "{json}: {error}");
         }
     }
 }

@@ -28,7 +28,7 @@ pub mod tolerance;
 pub mod transfer;
 
 pub use crate::tls::{Expiry, Files, Tls, TlsError, certificates, server_name};
-pub use cluster::{BroadcastError, Cluster, ClusterError, Options, describe_rpc_error};
+pub use cluster::{Cluster, ClusterError, Options, describe_rpc_error};
 pub use hidden::HiddenPairs;
 pub use protocol::{NodeClient, parse_server_id, resolve_server_name};
 pub use single_write::Reservation;

@@ -54,20 +54,15 @@ pub enum Consistency {
     Stale,
 }
 
-/// The error for an unknown consistency level.
-#[derive(Debug, thiserror::Error)]
-#[error("unknown consistency level `{0}`; expected strong, leader or stale")]
-pub struct ParseConsistencyError(String);
-
 impl FromStr for Consistency {
-    type Err = ParseConsistencyError;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.to_ascii_lowercase().as_str() {
             "strong" => Ok(Consistency::Strong),
             "leader" => Ok(Consistency::Leader),
             "stale" => Ok(Consistency::Stale),
-            _ => Err(ParseConsistencyError(text.to_owned())),
+            _ => Err(format!("unknown consistency level `{text}`; expected strong, leader or stale")),
         }
     }
 }
@@ -272,7 +267,7 @@ pub struct Member {
 }
 
 #[doc(hidden)]
-pub use ClientIdLease as Lease;
+pub use ClientIdLease as Lease; // the released name
 
 /// An ID for a [`KvClient`](kvclient::KvClient). Unless it is released, it is reused only after millions of other IDs
 /// have been assigned; the previous client's operations then fail with an unknown outcome.

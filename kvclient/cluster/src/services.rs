@@ -6,18 +6,13 @@ use std::collections::BTreeSet;
 
 const KEY_PREFIX: &str = "services/";
 
-/// The error for an invalid service name.
-#[derive(Debug, thiserror::Error)]
-#[error("invalid service name; it must not be empty or contain a slash")]
-pub struct InvalidName;
-
 /// Validates a service name.
 ///
 /// # Errors
-/// Returns an error if the name is invalid.
-pub fn validate_name(text: &str) -> Result<String, InvalidName> {
+/// Returns an error message if the name is invalid.
+pub fn validate_name(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains('/') {
-        return Err(InvalidName);
+        return Err("invalid service name; it must not be empty or contain a slash".to_owned());
     }
     Ok(text.to_owned())
 }

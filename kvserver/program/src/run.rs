@@ -68,8 +68,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let me = settings.me;
     let data = settings.data.display().to_string();
     settings.listen = listeners.cluster.to_string();
-    let node =
-        ServerThread::start(settings).map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
+    let node = ServerThread::start(settings)
+        .map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
     let watching = sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
     watching.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     if let (Some(socket), Some(setting)) = (&listeners.etcd, &sockets.etcd) {

@@ -33,6 +33,8 @@ mod validate;
 mod versions;
 mod waiting;
 
+#[doc(hidden)]
+pub use answer::CommandError as Refusal; // the released name
 pub use answer::{Answer, CommandError, Done, Event, Pair, ReadResult};
 pub use authorize::Requirement;
 pub use bytes::Bytes;

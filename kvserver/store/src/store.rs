@@ -5,6 +5,7 @@ use crate::history::{Changes, DEFAULT_HISTORY_BYTES};
 use crate::versions::Versions;
 use crate::{Bytes, LeaseId, Revision};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Weak;
 
 /// The store.
@@ -84,6 +85,12 @@ impl Store {
     /// metadata.
     pub fn bytes(&self) -> u64 {
         size_of::<Store>() as u64 + self.bytes
+    }
+
+    /// Returns the current pairs in key order, starting at `from`.
+    pub fn pairs(&self, from: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Bytes)> + '_ {
+        let all = self.keys.range::<[u8], _>((from, Bound::Unbounded));
+        all.filter_map(|(key, versions)| Some((key, versions.last().value.as_ref()?)))
     }
 
     /// Returns the current value of a key.

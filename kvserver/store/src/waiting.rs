@@ -25,6 +25,11 @@ impl<T> Default for Waiters<T> {
 }
 
 impl<T> Waiters<T> {
+    /// Returns the number of waiters.
+    pub fn len(&self) -> usize {
+        self.count
+    }
+
     /// Whether there are no waiters.
     pub fn is_empty(&self) -> bool {
         self.count == 0

@@ -68,8 +68,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         let start = Instant::now();
         let mut print_step = |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
         let program = executable.with_file_name(program);
-        let outcome = run_lesson(lesson, &program, cluster, &out.join(cluster), &mut print_step)
-            .map_err(anyhow::Error::msg)?;
+        let outcome = run_lesson(lesson, &program, cluster, &out.join(cluster), &mut print_step)?;
         print(&outcome);
         anyhow::Ok(outcome)
     };

@@ -68,12 +68,12 @@ pub(super) struct Config {
 
 struct Inner {
     files: Files,
-    present: Mutex<LoadedConfig>,
+    loaded: Mutex<LoadedConfig>,
 }
 
 struct LoadedConfig {
     config: Arc<Config>,
-    changed: [Option<u32>; 3],
+    file_checksums: [Option<u32>; 3],
     checked_at: Instant,
     /// The most recently logged reason for rejecting the current files.
     refused: Option<String>,
@@ -108,13 +108,9 @@ impl Tls {
     pub fn open(files: Files) -> Result<Tls, TlsError> {
         let file_checksums = checksums(&files);
         let config = Arc::new(configure(&files)?);
-        let loaded = Mutex::new(LoadedConfig {
-            config,
-            changed: file_checksums,
-            checked_at: Instant::now(),
-            refused: None,
-        });
-        Ok(Tls { inner: Arc::new(Inner { files, present: loaded }) })
+        let loaded =
+            Mutex::new(LoadedConfig { config, file_checksums, checked_at: Instant::now(), refused: None });
+        Ok(Tls { inner: Arc::new(Inner { files, loaded }) })
     }
 
     /// Returns the paths of the files.
@@ -168,16 +164,17 @@ impl Tls {
 
     /// Returns the configuration for new connections.
     pub(super) fn config(&self) -> Arc<Config> {
-        let Inner { files, present: loaded } = &*self.inner;
+        let Inner { files, loaded } = &*self.inner;
         let mut loaded = loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if loaded.checked_at.elapsed() >= CHECK_INTERVAL {
             loaded.checked_at = Instant::now();
             let file_checksums = checksums(files);
-            if file_checksums != loaded.changed {
+            if file_checksums != loaded.file_checksums {
                 // Files are replaced one at a time, so they may not match yet.
                 match configure(files).and_then(|config| loaded.config.replace_with(config, files)) {
                     Ok(config) => {
-                        (loaded.config, loaded.changed) = (Arc::new(config), file_checksums);
+                        loaded.config = Arc::new(config);
+                        loaded.file_checksums = file_checksums;
                         loaded.refused = None;
                         tracing::info!("new certificates loaded; they apply to new connections");
                     }
@@ -228,6 +225,21 @@ impl Tls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         self.accept_with(socket, AcceptOptions::default()).await.and_then(with_certificate)
+    }
+
+    /// Like [`accept`](Tls::accept), for HTTP/2 and HTTP/1.1.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`accept`](Tls::accept).
+    pub async fn accept_http2<S>(
+        &self,
+        socket: S,
+    ) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let options = AcceptOptions { http2: true, optional_certificate: false };
+        self.accept_with(socket, options).await.and_then(with_certificate)
     }
 
     /// Like [`accept`](Tls::accept), with options.
@@ -340,7 +352,7 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
             .map_err(certificate)
     };
     let acceptors =
-        [server_config(verifier.for_clients.clone())?, server_config(verifier.of_any_caller.clone())?];
+        [server_config(verifier.for_clients.clone())?, server_config(verifier.for_optional_clients.clone())?];
     let mut for_http2 = acceptors.clone();
     for config in &mut for_http2 {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

@@ -24,7 +24,7 @@ pub(crate) struct Verifier {
     pub(crate) for_servers: Arc<WebPkiServerVerifier>,
     pub(crate) for_clients: Arc<dyn ClientCertVerifier>,
     /// Also accepts callers without a certificate.
-    pub(crate) of_any_caller: Arc<dyn ClientCertVerifier>,
+    pub(crate) for_optional_clients: Arc<dyn ClientCertVerifier>,
 }
 
 impl Verifier {
@@ -39,7 +39,7 @@ impl Verifier {
         Ok(Verifier {
             for_servers: servers.build().map_err(io::Error::other)?,
             for_clients: callers().build().map_err(io::Error::other)?,
-            of_any_caller: callers().allow_unauthenticated().build().map_err(io::Error::other)?,
+            for_optional_clients: callers().allow_unauthenticated().build().map_err(io::Error::other)?,
         })
     }
 

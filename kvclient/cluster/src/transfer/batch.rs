@@ -7,7 +7,6 @@
 
 use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_all};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io::Read;
 use tokio::sync::mpsc::Sender;
 
@@ -21,7 +20,7 @@ const MAX_BATCH: (usize, usize) = (256, 1 << 20);
 
 /// Reads a file and sends its batches, followed by an error if reading fails. Stops when the receiver is dropped. This
 /// blocks, so call it on a separate thread.
-pub fn send(input: impl Read, format: Option<Format>, sender: &Sender<Result<Batch, ReadError<Infallible>>>) {
+pub fn send(input: impl Read, format: Option<Format>, sender: &Sender<Result<Batch, String>>) {
     let read_into =
         |on_entry: &mut EntrySink<'_>| read(input, format, |entry| on_entry(AnyEntry::Text(entry)));
     send_batches(read_into, |texts, _| texts, sender);
@@ -31,7 +30,7 @@ pub fn send(input: impl Read, format: Option<Format>, sender: &Sender<Result<Bat
 pub fn send_all(
     input: impl Read,
     format: Option<Format>,
-    sender: &Sender<Result<(Batch, BinaryBatch), ReadError<Infallible>>>,
+    sender: &Sender<Result<(Batch, BinaryBatch), String>>,
 ) {
     send_batches(|on_entry| read_all(input, format, on_entry), |texts, binary| (texts, binary), sender);
 }
@@ -44,7 +43,7 @@ type EntrySink<'a> = dyn FnMut(AnyEntry) -> Result<(), ReceiverDropped> + 'a;
 fn send_batches<T>(
     read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
     batch: impl Fn(Batch, BinaryBatch) -> T,
-    sender: &Sender<Result<T, ReadError<Infallible>>>,
+    sender: &Sender<Result<T, String>>,
 ) {
     let mut texts = Batch::new();
     let mut binary = BinaryBatch::new();
@@ -70,7 +69,7 @@ fn send_batches<T>(
     });
     let error = match result {
         Ok(()) => None,
-        Err(ReadError::Invalid(reason)) => Some(Err(ReadError::Invalid(reason))),
+        Err(ReadError::Invalid(reason)) => Some(Err(reason)),
         Err(ReadError::Stopped(ReceiverDropped)) => return,
     };
     let rest = Some(Ok(batch(texts, binary))).filter(|_| bytes > 0);

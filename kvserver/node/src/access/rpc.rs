@@ -10,8 +10,8 @@ use crate::replication::access_for;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
-    BackupPart, Check, Consistency, Events, Lease, NodeError, NodeRpc, NodeStatus, OperationResult, Page,
-    Pairs, ReadValue, StoreResult,
+    BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus, OperationResult,
+    Page, Pairs, ReadValue, StoreResult,
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::{Access, AuthError, Caller};
@@ -347,7 +347,7 @@ impl NodeRpc for Session {
         self.node().known_commands(context).await
     }
 
-    async fn lease(self, context: Context) -> Lease {
+    async fn lease(self, context: Context) -> ClientIdLease {
         let lease = self.node().lease(context).await;
         if self.is_auth_enabled() && self.authorize(Requirement::Login).await.is_ok() {
             self.client_ids.borrow_mut().insert(lease.client_id);
@@ -362,7 +362,7 @@ impl NodeRpc for Session {
         }
     }
 
-    async fn give_back(self, context: Context, lease: Lease) {
+    async fn give_back(self, context: Context, lease: ClientIdLease) {
         // Returning another client's ID would give it two owners.
         if self.client_ids.borrow_mut().remove(&lease.client_id) || !self.is_auth_enabled() {
             self.node().give_back(context, lease).await;

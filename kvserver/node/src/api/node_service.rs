@@ -14,8 +14,8 @@ use crate::storage::disk_machine::DiskMachine;
 use kv_cluster::auth::{AuthRequest, AuthResponse};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
-    BackupPart, Check, Consistency, Events, Lease, NodeError, NodeRpc, NodeStatus, OperationResult, Page,
-    Pairs, ReadInfo, ReadValue, StoreResult,
+    BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus, OperationResult,
+    Page, Pairs, ReadInfo, ReadValue, StoreResult,
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::Caller;
@@ -129,11 +129,11 @@ impl NodeRpc for NodeService {
         self.health.status()
     }
 
-    async fn lease(self, _: Context) -> Lease {
+    async fn lease(self, _: Context) -> ClientIdLease {
         self.router.client_ids.lease()
     }
 
-    async fn give_back(self, _: Context, lease: Lease) {
+    async fn give_back(self, _: Context, lease: ClientIdLease) {
         self.router.client_ids.reclaim(lease);
     }
 

@@ -6,7 +6,7 @@
 use crate::requests::engine::{Backend, Engine};
 use crate::requests::lab_hooks::{VALUE_TOO_LONG, is_too_long};
 use crate::requests::store_server::{StoreServer, to_client_error};
-use kv_cluster::protocol::{Lease, NodeError, OperationResult};
+use kv_cluster::protocol::{ClientIdLease, NodeError, OperationResult};
 use kv_store::auth::Caller;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response, Server};
 use kvclient::remote::Handlers;
@@ -62,16 +62,16 @@ impl ClientIds {
 
     /// Assigns an ID to a client, either recycled or new. After eight million assignments, IDs wrap around; an ID's
     /// previous owner is then told that the outcome of its operation is unknown.
-    pub(crate) fn lease(&self) -> Lease {
+    pub(crate) fn lease(&self) -> ClientIdLease {
         let returned = self.returned.borrow_mut().pop_first();
         let (client_id, last) = returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client), 0));
         // The clock may have been set back since then.
-        Lease { client_id, last_op: initial_op_number().max(last) }
+        ClientIdLease { client_id, last_op: initial_op_number().max(last) }
     }
 
     /// Reclaims the ID of a client that has finished and knows the outcome of its last operation. Any requests still in
     /// flight have no effect, so the ID can be assigned again.
-    pub(crate) fn reclaim(&self, Lease { client_id, last_op }: Lease) {
+    pub(crate) fn reclaim(&self, ClientIdLease { client_id, last_op }: ClientIdLease) {
         // A higher number would leave the next owner too few operation numbers.
         if self.clients.contains(&client_id) && last_op < u64::MAX / 2 {
             self.returned.borrow_mut().insert(client_id, last_op);
@@ -243,7 +243,7 @@ mod tests {
         // The clock was ahead.
         let ahead = first.last_op + (1 << 40);
         assert_eq!(put(&mut machine, first.client_id, ahead, "1").as_deref(), Some("1"));
-        ids.reclaim(Lease { last_op: ahead + 1, ..first });
+        ids.reclaim(ClientIdLease { last_op: ahead + 1, ..first });
         let second = ids.lease();
         assert_eq!(second.client_id, first.client_id);
         assert_eq!(put(&mut machine, second.client_id, second.last_op, "2").as_deref(), Some("2"));
@@ -251,9 +251,9 @@ mod tests {
         assert_eq!(put(&mut machine, first.client_id, ahead, "1").as_deref(), Some("2"));
         // Clients are never assigned another server's IDs, IDs for this server's own use, or IDs whose operation
         // numbers are exhausted.
-        let foreign =
-            [ids.take_own_id().0, *client_ids(4)[0].start()].map(|client_id| Lease { client_id, last_op: 1 });
-        let last = Lease { last_op: u64::MAX, ..second };
+        let foreign = [ids.take_own_id().0, *client_ids(4)[0].start()]
+            .map(|client_id| ClientIdLease { client_id, last_op: 1 });
+        let last = ClientIdLease { last_op: u64::MAX, ..second };
         foreign.into_iter().chain([last]).for_each(|lease| ids.reclaim(lease));
         assert!(ids.returned.borrow().is_empty());
     }

@@ -2,7 +2,7 @@
 
 use futures::future::{join, join_all};
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
-use kv_cluster::protocol::Lease;
+use kv_cluster::protocol::ClientIdLease;
 use kv_cluster::{Cluster, Options};
 use kv_store::auth::{AuthChange, ROOT, Secret};
 use kv_testing::block_on;
@@ -51,7 +51,7 @@ fn send_gets(
         let clients = (first_id..first_id + 9).map(async |client_id| {
             let host = RealHost::recording_to(records.clone(), Node::Client(client_id), 1).expect("a host");
             let server = servers.members.iter().nth(client_id as usize % 3);
-            let lease = Lease { client_id, last_op: 0 };
+            let lease = ClientIdLease { client_id, last_op: 0 };
             let mut client = cluster.client_on(host, lease, server, Patience::default());
             while !is_done.get() {
                 let _ = client.get("key").await;

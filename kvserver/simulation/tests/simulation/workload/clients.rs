@@ -7,7 +7,7 @@ use super::{locks, spawn_client};
 use crate::world::Machine;
 use kv_cluster::Failure;
 use kv_cluster::auth::AuthRequest;
-use kv_cluster::protocol::{Consistency, Events, Lease};
+use kv_cluster::protocol::{ClientIdLease, Consistency, Events};
 use kv_node::etcd::messages as etcd;
 use kv_store::auth::{Access, AuthChange, Permission, ROOT};
 use kv_store::{Keys, Revision};
@@ -144,7 +144,7 @@ async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> Scena
     let members: Vec<_> = cluster.member_machines().into_iter().map(member).collect();
     let members = dice.sample(&members, 9..=9);
     let members = members.iter().map(|(server, address)| (server, address));
-    let lease = Lease { client_id: 4, last_op: 0 };
+    let lease = ClientIdLease { client_id: 4, last_op: 0 };
     let mut client = cluster.root(&[]).cluster.client_on(host, lease, members, Patience::default());
     for count in 0.. {
         if !cluster.think(500).await {
