@@ -120,7 +120,8 @@ impl Mutant {
     /// Describes the change in one line: the old and the new code. Instructors' files contain these descriptions.
     pub fn sentence(&self, text: &str) -> String {
         let one_line = |text: &str| {
-            let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            let words = text.lines().map(without_comment).flat_map(str::split_whitespace);
+            let line = words.collect::<Vec<_>>().join(" ");
             match line.char_indices().nth(60) {
                 Some((end, _)) => format!("{}…", &line[..end]),
                 None => line,
@@ -134,4 +135,11 @@ impl Mutant {
             _ => format!("`{new}` instead of `{old}`"),
         }
     }
+}
+
+/// Removes the comment from a line of code, so that editing a comment does not change the description of a mutant.
+fn without_comment(line: &str) -> &str {
+    let is_outside_string = |index: &usize| line[..*index].matches('"').count().is_multiple_of(2);
+    let start = line.match_indices("//").map(|(index, _)| index).find(is_outside_string);
+    &line[..start.unwrap_or(line.len())]
 }

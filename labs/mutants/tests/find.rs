@@ -172,3 +172,15 @@ fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
         assert_eq!(&text[blocks[1].clone()], "{ g(); }");
     }
 }
+
+#[test]
+fn descriptions_omit_comments() {
+    let describe = |text: &str| {
+        let mutants = find(text, &Names::default()).expect("the text is valid Rust").mutants;
+        mutants.iter().map(|mutant| mutant.sentence(text)).collect::<Vec<_>>()
+    };
+    let plain = describe("fn f(&mut self) {\n self.open(\"a://b\");\n self.close();\n}");
+    let commented = describe("fn f(&mut self) {\n self.open(\"a://b\"); // first\n // \"why\n self.close();\n}");
+    assert_eq!(commented, plain);
+    assert!(plain.contains(&"without `self.open(\"a://b\");`".to_owned()), "{plain:#?}");
+}

@@ -32,11 +32,11 @@ pub(crate) struct Args {
     all: bool,
 }
 
-pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_time(text: &str) -> anyhow::Result<u64> {
     match text.parse::<f64>() {
         // The cast saturates, so a huge value correctly sorts after every record.
         Ok(seconds) if seconds >= 0.0 && seconds.is_finite() => Ok((seconds * 1e9) as u64),
-        _ => Err("expected a time in seconds since the start of the run, for example 1.5".to_owned()),
+        _ => anyhow::bail!("expected a time in seconds since the start of the run, for example 1.5"),
     }
 }
 
