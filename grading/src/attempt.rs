@@ -130,7 +130,8 @@ fn run_one(
         jobs: 1,
         traces: Traces::Never,
     };
-    let (mut found, mut runs) = (None, 0);
+    let mut found = None;
+    let mut runs = 0;
     let ended = binary.run_within(&request, Some(timeout), |line| {
         runs += 1;
         found = found.take().or_else(|| failure(line));
@@ -179,7 +180,8 @@ pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Res
                 .collect()
         });
         if let Some(finding) = attempts?.iter().flat_map(|attempt| &attempt.findings).next() {
-            let (scenario, seed) = (&finding.scenario, finding.seeds - 1);
+            let scenario = &finding.scenario;
+            let seed = finding.seeds - 1;
             return Err(CliError::failed(format!(
                 "the reference fails {scenario} with seed {seed} ({}), so a failing mutant would prove \
                  nothing; see `cargo labs replay {scenario} {seed}`",

@@ -72,7 +72,9 @@ impl<'a> TestBench<'a> {
     pub fn set_up(course: &'a Course, order: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
         let BenchConfig { packages, changes, scenarios, seeds, jobs } = order;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
-        let (mut reference, mut all, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let mut reference = BTreeMap::new();
+        let mut all = Vec::new();
+        let mut held = Vec::new();
         for package in packages {
             let combined = combined::build(&mut tree, &course.files, &package, changes)?;
             // A combined program behaves like the reference as long as the environment selects no mutant.

@@ -62,7 +62,8 @@ pub fn build(
         return Ok(Vec::new());
     }
     let spinner = spinner(format!("building {} mutants together", all.len()));
-    let (mut programs, mut groups) = (Vec::new(), vec![&all[..]]);
+    let mut programs = Vec::new();
+    let mut groups = vec![&all[..]];
     while let Some(group) = groups.pop() {
         if group.len() < 2 {
             continue;
@@ -98,7 +99,8 @@ pub fn compile_errors(
     changes: &[Change<'_>],
 ) -> Result<Vec<(String, String)>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
-    let (mut together, mut alone) = (Vec::new(), Vec::new());
+    let mut together = Vec::new();
+    let mut alone = Vec::new();
     for (id, package, edits) in changes {
         match edited_bodies(edits, &sources, files)? {
             Some(bodies) => together.push((*id, bodies)),
@@ -156,7 +158,8 @@ fn source(files: &Files, path: &str) -> String {
 /// Returns the function bodies of `text` that differ from those of `original`, by position, or `None` if anything else
 /// differs.
 pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &'a str)>> {
-    let (before, after) = (bodies(original)?, bodies(text)?);
+    let before = bodies(original)?;
+    let after = bodies(text)?;
     if outside_bodies(original, &before) != outside_bodies(text, &after) {
         return None;
     }

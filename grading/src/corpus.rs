@@ -260,7 +260,8 @@ pub fn select<T>(
     what: &str,
 ) -> Result<Vec<T>, CliError> {
     let fits = |one: &T, asked: &str| {
-        let (id, number) = (id(one), asked.trim_start_matches('0'));
+        let id = id(one);
+        let number = asked.trim_start_matches('0');
         let own = id.split_once('-').map_or(id, |(own, _)| own).trim_start_matches('0');
         id == asked
             || (!number.is_empty() && own == number && number.bytes().all(|byte| byte.is_ascii_digit()))

@@ -115,14 +115,16 @@ impl<'a> Sources<'a> {
             Fragment::parse(text)
                 .map_err(|_| format!("`{key}` is incomplete: brackets and quotes must be balanced"))
         };
-        let (fragment, instead) = (parsed("old", old)?, parsed("new", new)?);
+        let fragment = parsed("old", old)?;
+        let instead = parsed("new", new)?;
         if fragment.tokens.is_empty() {
             return Err("`old` is empty; set it to the code to be replaced".to_owned());
         }
         if fragment == instead {
             return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
         }
-        let (mut homes, mut places) = (BTreeSet::new(), Vec::new());
+        let mut homes = BTreeSet::new();
+        let mut places = Vec::new();
         let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
         for (path, source) in &self.0 {
             let may_define = source.names.contains(name) && source.text.contains(owner);

@@ -143,7 +143,9 @@ pub fn render(all: &ResultsByPackage, generated: &Summary, files: &Files) -> Str
         let accepted = variants.iter().filter(|one| one.verdict == VariantVerdict::Passed).count();
         let runs: u64 = flatten_batches(&results.soak).iter().map(|one| one.totals.runs).sum();
         let failed: u64 = flatten_batches(&results.soak).iter().map(|one| one.totals.failed).sum();
-        let (all, labs, runs) = (variants.len(), labs(results), HumanCount(runs));
+        let all = variants.len();
+        let labs = labs(results);
+        let runs = HumanCount(runs);
         let _ = writeln!(
             page,
             "| `{package}`: {labs} | {found} of {mistakes} | {accepted} of {all} | {failed} of {runs} |"

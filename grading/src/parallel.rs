@@ -19,11 +19,15 @@ pub fn for_each<T: Sync, R: Send>(
     work: impl Fn(usize, &T) -> Result<R, CliError> + Sync,
     mut done: impl FnMut(R),
 ) -> Result<(), CliError> {
-    let (next, failed) = (AtomicUsize::new(0), Mutex::new(None));
+    let next = AtomicUsize::new(0);
+    let failed = Mutex::new(None);
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
         for job in 0..jobs.min(items.len()) {
-            let (sender, next, failed, work) = (sender.clone(), &next, &failed, &work);
+            let sender = sender.clone();
+            let next = &next;
+            let failed = &failed;
+            let work = &work;
             scope.spawn(move || {
                 while let Some((number, item)) = claim_next(next, items) {
                     match work(job, item) {
@@ -41,7 +45,8 @@ pub fn for_each<T: Sync, R: Send>(
             });
         }
         drop(sender);
-        let (mut results, mut shown) = (BTreeMap::new(), 0);
+        let mut results = BTreeMap::new();
+        let mut shown = 0;
         for (number, result) in receiver {
             bar.inc(1);
             results.insert(number, result);

@@ -136,7 +136,8 @@ fn find_failing_run<'a>(
                     line.verdict == RunVerdict::Fail && cause.kind != CauseKind::NotImplemented
                 });
                 if let Some(cause) = seen {
-                    let (scenario, seeds) = (line.scenario, line.seed + 1);
+                    let scenario = line.scenario;
+                    let seeds = line.seed + 1;
                     let finding = Finding { scenario, seeds, seen: Observation::Failed(cause), report: None };
                     found = Some((finding, line.events));
                 }

@@ -141,7 +141,8 @@ impl Project {
     fn check_processes(&self) {
         let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
         let addresses = listeners.map(|listener| listener.local_addr().expect("it is bound").to_string());
-        let (program, data) = (self.target.join("debug").join(GOSSIP), self.root.join("data"));
+        let program = self.target.join("debug").join(GOSSIP);
+        let data = self.root.join("data");
         let start = |node| {
             Process(Command::new(&program).arg(node).arg(&data).args(&addresses).spawn().expect("it starts"))
         };
@@ -150,7 +151,8 @@ impl Project {
                 |record: &Record| matches!(&record.event, Event::Logged { name, .. } if name == "Delivered");
             records(&data.join(file)).iter().any(is_delivery)
         };
-        let (first, mut client) = (start("s1"), start("c1"));
+        let first = start("s1");
+        let mut client = start("c1");
         testkit::wait_until("the client exits", || client.0.try_wait().expect("it is a child").is_some());
         drop(first);
         let servers = ["s1", "s2", "s3"].map(start);

@@ -289,7 +289,8 @@ fn crate_dependencies_follow_the_architecture() {
     for package in packages {
         let name = package["name"].as_str().unwrap_or_default();
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            let (on, kind) = (dependency["name"].as_str().unwrap_or_default(), dependency["kind"].as_str());
+            let on = dependency["name"].as_str().unwrap_or_default();
+            let kind = dependency["kind"].as_str();
             if kind != Some("dev") && members.contains(on) && !allowed[name].contains(&on) {
                 complaints.push(format!("{name} must not depend on {on}"));
             }

@@ -195,7 +195,8 @@ impl<'a> Fields<'a> {
 
 /// Reads a date. `course` is the zone of a time that names none.
 pub(crate) fn parse(text: &str, course: &TimeZone) -> Result<Written, DateError> {
-    let (text, mut fields) = (deunicode::deunicode(text), Fields::default());
+    let text = deunicode::deunicode(text);
+    let mut fields = Fields::default();
     let words = text.split(|letter: char| letter.is_whitespace() || ",()[]".contains(letter));
     words.filter(|word| !word.is_empty()).try_for_each(|word| fields.add(word))?;
     let date = fields.date()?;

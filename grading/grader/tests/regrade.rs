@@ -235,7 +235,8 @@ fn the_handouts_list_every_test() {
 #[test]
 fn dry_run_reports_the_errors_of_a_real_run() {
     let folder = tempfile::tempdir().expect("the folder is writable");
-    let (class, out) = (folder.path().join("class"), folder.path().join("grades"));
+    let class = folder.path().join("class");
+    let out = folder.path().join("grades");
     std::fs::create_dir_all(class.join("zoe")).expect("the folder is writable");
     std::fs::write(class.join("zoe/election.rs"), "// An election.\n").expect("the folder is writable");
     std::fs::write(class.join("CLASS.Csv"), "id,name,group\nzoe,Zoe Quell,1\nmilo,Milo,1\n")

@@ -15,7 +15,9 @@ fn tests(part: &str, chapter: &str) -> Vec<Listed> {
     let test = |line: &str| {
         let (name, rest) =
             line.strip_prefix("| `")?.split_once("` | ").filter(|(name, _)| name.starts_with(part))?;
-        let (name, part, points) = (name.to_owned(), part.to_owned(), rest.split_once(" |")?.0.parse().ok()?);
+        let name = name.to_owned();
+        let part = part.to_owned();
+        let points = rest.split_once(" |")?.0.parse().ok()?;
         Some(Listed {
             name,
             part,

@@ -66,7 +66,8 @@ fn contents(folder: &Path, name: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
-    let (made, class) = (Fixture::with_files(&[(ELECTION, CODE)]), Fixture::new());
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    let class = Fixture::new();
     commit_all(&made);
     made.add(ELECTION, b"later");
     git_at("2026-10-09T12:00:00Z", made.path(), &["commit", "-qam", "Lab 2B"]);
@@ -96,7 +97,8 @@ pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
 }
 
 pub(crate) fn reads_bare_repositories() {
-    let (made, class) = (Fixture::with_files(&[(ELECTION, CODE)]), Fixture::new());
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    let class = Fixture::new();
     commit_all(&made);
     for name in ["lab-alice.git", "lab-bob.git"] {
         let from = made.path().to_string_lossy();
@@ -134,10 +136,8 @@ pub(crate) fn repository_configuration_never_runs_programs() {
 }
 
 pub(crate) fn a_history_in_another_folder_is_not_read() {
-    let (bob, made) = (
-        Fixture::with_files(&[(ELECTION, b"bob's")]),
-        Fixture::with_files(&[("raft/src/core/read.rs", CODE)]),
-    );
+    let bob = Fixture::with_files(&[(ELECTION, b"bob's")]);
+    let made = Fixture::with_files(&[("raft/src/core/read.rs", CODE)]);
     commit_all(&bob);
     commit_all(&made);
     let objects = bob.path().join(".git/objects");

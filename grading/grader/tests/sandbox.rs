@@ -77,7 +77,8 @@ pub(crate) fn every_protection_works_without_landlock() {
         let findings = examine(&sandbox).expect("the attempts can be prepared");
         assert!(findings.iter().all(|one| one.works), "{findings:#?}");
         // Links that an earlier program left in its folder do not redirect the copies.
-        let ((_kept, own), (_other, outside)) = (folder(), folder());
+        let (_kept, own) = folder();
+        let (_other, outside) = folder();
         for name in ["lib", "dev"] {
             std::os::unix::fs::symlink(&outside[0], own[0].join(name)).expect("the folder is writable");
         }
@@ -101,7 +102,8 @@ pub(crate) fn the_x32_interface_is_blocked() {
             std::process::exit(if done < 0 { why.unwrap() } else { 0 })
         }";
     let (_kept, own) = folder();
-    let (source, program) = (own[0].join("call.rs"), own[0].join("call"));
+    let source = own[0].join("call.rs");
+    let program = own[0].join("call");
     std::fs::write(&source, PROGRAM).expect("the folder is writable");
     let rustc = Command::new("rustc")
         .args([&source, Path::new("-o"), &program])
@@ -143,7 +145,8 @@ pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
 pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
     for sandbox in sandboxes() {
         let (_kept, own) = folder();
-        let (place, settings) = (own[0].join("place"), own[0].join(".cargo"));
+        let place = own[0].join("place");
+        let settings = own[0].join(".cargo");
         let tree = place.join("tree");
         for folder in [&tree, &settings] {
             std::fs::create_dir_all(folder).expect("the folder is writable");
@@ -203,7 +206,8 @@ pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
 pub(crate) fn killing_the_watcher_kills_the_program() {
     for sandbox in sandboxes() {
         let (_kept, own) = folder();
-        let (early, late) = (own[0].join("early"), own[0].join("late"));
+        let early = own[0].join("early");
+        let late = own[0].join("late");
         let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
         let mut command =
             attempt(&sandbox, &own, Limits::RUN, &["leave-and-wait", &texts[0], "600", &texts[1]]);
@@ -281,8 +285,8 @@ pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
             purpose: Purpose::Run,
         };
         let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
-        let (ended, errors) =
-            (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned());
+        let ended = Outcome::from_status(output.status);
+        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
         assert_eq!(ended, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
         assert_eq!(errors.contains("chmod o+rX"), is_root, "{errors}");

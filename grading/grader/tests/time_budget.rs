@@ -35,7 +35,8 @@ fn submissions_far_slower_than_the_reference_are_stopped() {
 
 #[test]
 fn the_minimum_limit_and_the_courses_limit_apply() {
-    let (one, times) = (test("lab2a_01"), ReferenceTimes::from([("lab2a_01".to_owned(), 1.0)]));
+    let one = test("lab2a_01");
+    let times = ReferenceTimes::from([("lab2a_01".to_owned(), 1.0)]);
     let all = [(&one, SEEDS)];
     assert!(!TimeBudget::new(&times, &all, None).is_exhausted(ago(590)));
     let mut short = TimeBudget::new(&times, &all, Some(Duration::from_secs(60)));

@@ -73,7 +73,8 @@ pub fn check_changes_apply(files: &Files) -> Result<(), String> {
 
 /// Returns the page's steps with their line numbers.
 fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
-    let (mut steps, mut file) = (Vec::new(), None);
+    let mut steps = Vec::new();
+    let mut file = None;
     let mut lines = (1..).zip(page.lines());
     while let Some((number, line)) = lines.next() {
         if let Some(rest) = line.strip_prefix(NEW_FILE_PREFIX) {

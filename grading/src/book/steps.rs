@@ -113,7 +113,8 @@ fn steps(page: &str) -> Vec<Step> {
 
 /// Returns the files with a switch inserted into every region, and the regions by part and function.
 fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliError> {
-    let (mut switched, mut all) = (files.clone(), BTreeSet::new());
+    let mut switched = files.clone();
+    let mut all = BTreeSet::new();
     let inside = format!("{DEFAULT_PACKAGE}/src/");
     for (path, bytes) in files.iter().filter(|(path, _)| path.starts_with(&inside) && path.ends_with(".rs")) {
         let text = String::from_utf8_lossy(bytes);

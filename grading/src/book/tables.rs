@@ -84,7 +84,8 @@ fn parse_test(line: &str, below: &str) -> Option<Test> {
 /// Returns the value of the string literal at the start of `text`. The literal can span several lines using `\`
 /// continuations.
 fn parse_literal(text: &str) -> Option<String> {
-    let (mut value, mut rest) = (String::new(), text.strip_prefix('"')?);
+    let mut value = String::new();
+    let mut rest = text.strip_prefix('"')?;
     loop {
         let end = rest.find(['"', '\\'])?;
         value.push_str(&rest[..end]);

@@ -64,10 +64,12 @@ pub(super) struct Runner<'a> {
 impl<'a> Runner<'a> {
     /// Runs the reference, and creates a runner that compares mutants with it.
     pub(super) fn new(suites: &'a [Suite], seeds: u64, full: bool) -> Result<Runner<'a>, CliError> {
-        let (mut reference, mut reached) = (BTreeMap::new(), BTreeMap::new());
+        let mut reference = BTreeMap::new();
+        let mut reached = BTreeMap::new();
         for Suite { binary, scenarios } in suites {
             let names = scenarios.iter().map(|one| one.name.clone()).collect();
-            let (seeds, traces) = (Seeds::UpTo(seeds), Traces::Failing { hashes: true });
+            let seeds = Seeds::UpTo(seeds);
+            let traces = Traces::Failing { hashes: true };
             let request = Request { names, seeds, jobs: default_jobs(), traces };
             let mut failed = None;
             binary.run(&request, |line| {
@@ -144,7 +146,8 @@ impl<'a> Runner<'a> {
             jobs: 1,
             traces: Traces::Failing { hashes: true },
         };
-        let (mut finding, mut last) = (None, None);
+        let mut finding = None;
+        let mut last = None;
         let ended = binary.run_while(&request, Some(RUN_TIMEOUT), |line| {
             let Some(line) = line else { return false };
             last = Some((line.scenario.clone(), line.seed));

@@ -57,7 +57,8 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     let root = &course.workspace.root;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let mut tree = Tree::open(root, &course.files)?;
-    let (changes, mut programs) = (Vec::from_iter(mutants.iter().map(Mutant::change)), Vec::new());
+    let changes = Vec::from_iter(mutants.iter().map(Mutant::change));
+    let mut programs = Vec::new();
     for package in corpus::packages(mutants.iter().map(|mutant| &mutant.package)) {
         programs.extend(combined::build(&mut tree, &course.files, &package, &changes)?);
     }
@@ -85,7 +86,8 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
         }
         reports(job, mutant, &build(&tree, job, mutant)?)
     };
-    let (mut changed, mut failed) = (Vec::new(), None);
+    let mut changed = Vec::new();
+    let mut failed = None;
     parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "reports"), work, |texts| {
         for (text, new) in texts.into_iter().filter(|(text, new)| text.old.as_ref() != Some(new)) {
             if arguments.check {

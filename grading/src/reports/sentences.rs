@@ -43,7 +43,8 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
-    let (mut count, mut unmet) = (0, Vec::new());
+    let mut count = 0;
+    let mut unmet = Vec::new();
     let scenarios = |path: &str| {
         (path.contains("/tests/labs/")
             || ["labs/monitors/", "labs/adversary/"].iter().any(|kit| path.starts_with(kit)))
@@ -73,7 +74,8 @@ fn collect(tokens: TokenStream, sentences: &mut Vec<String>) {
             TokenTree::Ident(name) if name == "fn" => in_function = true,
             TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
                 if std::mem::take(&mut in_function) {
-                    let (mut names, mut strings) = (Vec::new(), Vec::new());
+                    let mut names = Vec::new();
+                    let mut strings = Vec::new();
                     flatten(group.stream(), &mut names, &mut strings);
                     let is_sentence =
                         |text: &String| text.ends_with('.') && text.split_whitespace().count() >= 4;

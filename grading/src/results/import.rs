@@ -16,8 +16,10 @@ use std::path::Path;
 /// Returns an error if the file is not output from these commands, or has results for mutants or variants that do not
 /// exist.
 pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result<(), CliError> {
-    let (mutants, variants) = (corpus::mutants(&course.files)?, corpus::variants(&course.files)?);
-    let (mut origins, mut points) = (BTreeMap::new(), BTreeMap::new());
+    let mutants = corpus::mutants(&course.files)?;
+    let variants = corpus::variants(&course.files)?;
+    let mut origins = BTreeMap::new();
+    let mut points = BTreeMap::new();
     for (number, line) in (1..).zip(read(file)?.lines()) {
         let wrong = |why: &str| {
             wrong_format_error(file, "cargo kit … --format json", &format!("line {number}: {why}"))

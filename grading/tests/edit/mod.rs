@@ -169,7 +169,8 @@ fn layout_does_not_matter() {
     let mut replaced = 0;
     for seed in 0..500 {
         let mut chance = Rng(seed);
-        let (body, wanted) = (chance.calls(6), chance.calls(2));
+        let body = chance.calls(6);
+        let wanted = chance.calls(2);
         let source = format!("fn main() {{ {} }}", chance.random_layout(&body));
         let old = chance.random_layout(&wanted);
         let places: Vec<usize> =

@@ -41,7 +41,8 @@ fn replacing_entries_changes_only_the_suffix() {
             for new in term_sequences(2, terms[..kept].last().copied().unwrap_or(1)) {
                 let expected = log(&[&terms[..kept], &new].concat(), covered);
                 let change = Change { from: kept as u64 + 1, entries: entries(&new) };
-                let (mut replaced, mut rewritten) = (log(terms, covered), log(terms, covered));
+                let mut replaced = log(terms, covered);
+                let mut rewritten = log(terms, covered);
                 replaced.replace_from(change.from, change.entries.clone());
                 rewritten.rewrite(&change);
                 let case = format!("{terms:?} after {covered}, with {new:?} after {kept}");
@@ -87,7 +88,8 @@ fn a_snapshot_keeps_matching_entries() {
 #[test]
 fn terms_are_looked_up() {
     for_every_log(|terms, covered| {
-        let (log, case) = (log(terms, covered), format!("{terms:?} after {covered}"));
+        let log = log(terms, covered);
+        let case = format!("{terms:?} after {covered}");
         let last = terms.len() as u64;
         assert_eq!((log.last_index(), log.last_term()), (last, terms.last().copied().unwrap_or(0)), "{case}");
         for index in covered as u64 + 1..=last {

@@ -21,7 +21,8 @@ struct EditFile {
 fn no_solution_or_planted_bug_is_rejected() {
     let files = crate::files();
     let students = StudentFiles::load(crate::root()).expect("the list is readable");
-    let (mut found, mut pieces) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut pieces = 0;
     for path in students.files() {
         found.extend(rejections("reference", path, &String::from_utf8_lossy(&files[path])));
     }

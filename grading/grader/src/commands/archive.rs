@@ -122,7 +122,9 @@ fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> R
     for student in &students {
         new.save_attempts(&student.id, &old.attempts(&student.id)?)?;
     }
-    let (parts, jobs, sandbox) = (arguments.part.clone(), arguments.jobs, arguments.sandbox);
+    let parts = arguments.part.clone();
+    let jobs = arguments.jobs;
+    let sandbox = arguments.sandbox;
     let book = Regrade::load(old, &students)?.grade(new, Options { parts, jobs, sandbox, solved: None })?;
     summary::report(new, &book);
     let lacks_time = |row: &Row| {

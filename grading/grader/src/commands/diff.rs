@@ -33,8 +33,11 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     fn by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
         rows.iter().map(|row| (&row.member.id, row)).collect()
     }
-    let (old, new) = (by_id(old), by_id(new));
-    let (mut out, mut falls, mut same) = (String::new(), 0, 0);
+    let old = by_id(old);
+    let new = by_id(new);
+    let mut out = String::new();
+    let mut falls = 0;
+    let mut same = 0;
     let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
     for id in ids {
         match (old.get(id), new.get(id)) {

@@ -116,7 +116,8 @@ fn describe_deadlines(
             groups.entry((due, deadline)).or_default().push(part);
         }
     }
-    let (zone, history) = (rubric.time_zone(), OnceCell::new());
+    let zone = rubric.time_zone();
+    let history = OnceCell::new();
     // The files of the last commit before a deadline.
     let on_time = |due| {
         let history = history.get_or_init(|| History::of(submission, list)).as_ref()?;

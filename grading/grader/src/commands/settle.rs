@@ -20,11 +20,13 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let rows = show::rows(&store, &arguments.student)?;
     let submissions: BTreeSet<&String> = rows.iter().flat_map(|row| row.member.submissions()).collect();
-    let (mut students, mut parts) = (Vec::new(), BTreeSet::new());
+    let mut students = Vec::new();
+    let mut parts = BTreeSet::new();
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
         // The decision is about the files that the grades show, which may be those of an earlier attempt.
-        let (mut shown, attempts) = (student.clone(), store.attempts(id)?);
+        let mut shown = student.clone();
+        let attempts = store.attempts(id)?;
         for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
             let counts = |row: &Row| row.student.parts.get(part).is_some_and(|own| own.files == result.files);
             if rows.iter().any(counts) && result.results.iter().any(|test| test.status == Status::NotGraded) {

@@ -121,7 +121,9 @@ fn write_upload_archive(
 ) -> Result<ExitCode, CliError> {
     let people: Vec<Person> = book.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
-    let (mut archive, mut platforms, mut served) = (Files::new(), BTreeSet::new(), BTreeSet::new());
+    let mut archive = Files::new();
+    let mut platforms = BTreeSet::new();
+    let mut served = BTreeSet::new();
     for submission in submissions {
         let Some(path) = submission.feedback_path() else { continue };
         let readers = readers(&index, book, submission);
@@ -184,7 +186,8 @@ fn page_for(
     (rows, pages): (&[Row], &[Vec<u8>]),
     readers: &BTreeSet<usize>,
 ) -> Option<Vec<u8>> {
-    let (first, others) = (*readers.first()?, readers.iter().skip(1));
+    let first = *readers.first()?;
+    let others = readers.iter().skip(1);
     let mut common = rows.get(first)?.clone();
     if readers.len() == 1 {
         return pages.get(first).cloned();

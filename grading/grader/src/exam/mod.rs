@@ -60,7 +60,8 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     let mut without = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
-        let (folder, solution) = (out.join(id), solutions.join(format!("{id}.txt")));
+        let folder = out.join(id);
+        let solution = solutions.join(format!("{id}.txt"));
         let minutes = arguments.minutes + extra.get(id).copied().unwrap_or_default();
         let of = format!("Made of {}\n", cache_key(row, &part, &asker.kit.version, arguments.seed));
         if folder.exists() {
@@ -163,7 +164,8 @@ fn plant_bug(
     folder: &Path,
     seed: u64,
 ) -> Result<Result<String, String>, CliError> {
-    let (folder, seed) = (folder.to_string_lossy(), seed.to_string());
+    let folder = folder.to_string_lossy();
+    let seed = seed.to_string();
     let planted =
         asker.run("hunt", &[part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES], place)?;
     if !planted.status.success() {

@@ -68,7 +68,8 @@ pub(super) fn main(
         say!("{student}: {} points, {what}", format_points(points));
         let text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
         let answer = naming::find_file(&returned.join(id), ANSWER).map_err(CliError::usage)?;
-        let (wrote, was) = (answer.map(text).unwrap_or_default(), text(solutions.join(format!("{id}.txt"))));
+        let wrote = answer.map(text).unwrap_or_default();
+        let was = text(solutions.join(format!("{id}.txt")));
         if !wrote.trim().is_empty() {
             say!("  their answer: {}", wrote.trim());
         }

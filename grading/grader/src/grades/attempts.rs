@@ -132,7 +132,8 @@ impl Plan {
         free_days: u64,
         rubric: &Rubric,
     ) -> Option<Plan> {
-        let (mut plan, mut sum) = (self.clone(), 0.0);
+        let mut plan = self.clone();
+        let mut sum = 0.0;
         for (part, candidates) in lab {
             let value = |candidate: &Candidate<'_>| candidate.value(free_days, rubric);
             let allowed =

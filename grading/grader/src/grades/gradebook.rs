@@ -148,8 +148,8 @@ impl Row {
     /// Calculates a student's grade. Every table, page and export gets its points from such a row.
     pub fn new(member: Member, mut student: Student, adjustments: Vec<Adjustment>, rubric: &Rubric) -> Row {
         student.apply_rubric(rubric);
-        let (late, late_days) =
-            (late_days::penalties(&member, &student, rubric), late_days::balance(&member, rubric));
+        let late = late_days::penalties(&member, &student, rubric);
+        let late_days = late_days::balance(&member, rubric);
         Row { member, student, adjustments, late, late_days }
     }
 

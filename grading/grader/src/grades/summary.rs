@@ -122,7 +122,8 @@ fn student_grades(row: &Row) -> StudentGrades {
     points.insert("total".to_owned(), row.points(""));
     let mut parts = row.student.parts.clone();
     parts.values_mut().flat_map(|part| &mut part.results).for_each(|result| result.report = None);
-    let (member, adjustments) = (row.member.clone(), row.adjustments.clone());
+    let member = row.member.clone();
+    let adjustments = row.adjustments.clone();
     StudentGrades { member, points, adjustments, late_days: row.late_days.clone(), parts }
 }
 

@@ -68,7 +68,8 @@ impl ArchivedGit {
 
     /// Opens the copy at the commit that is checked out.
     pub(super) fn open(&self) -> Option<Repository> {
-        let (folder, head) = (self.folder.as_ref()?.path(), self.texts.get("HEAD")?.trim());
+        let folder = self.folder.as_ref()?.path();
+        let head = self.texts.get("HEAD")?.trim();
         let commit = match head.strip_prefix("ref: ") {
             Some(branch) => self.texts.get(branch).map(String::as_str).or_else(|| {
                 self.texts

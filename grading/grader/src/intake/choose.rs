@@ -204,7 +204,8 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
     }
     let sentence = |files: &Vec<Copies<'_>>| {
         let (first, others) = &files[0];
-        let (taken, others) = (first.display_path(), names::list(others));
+        let taken = first.display_path();
+        let others = names::list(others);
         match files.len() {
             1 => {
                 format!(

@@ -35,7 +35,8 @@ pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
         else {
             continue;
         };
-        let (key, value) = (key.trim_matches(':').trim_matches(['"', '\'']), unquote(value));
+        let key = key.trim_matches(':').trim_matches(['"', '\'']);
+        let value = unquote(value);
         if depth == 0 && !begins_person {
             folder = key.to_owned();
             section.clear();

@@ -56,7 +56,8 @@ impl Input {
     pub(super) fn slice(&self, start: u64, length: u64) -> Input {
         let length = length.min(self.length.saturating_sub(start));
         let left = Arc::new(AtomicU64::new(u64::MAX));
-        let (source, start) = (self.source.clone(), self.start + start);
+        let source = self.source.clone();
+        let start = self.start + start;
         Input { source, start, length, position: 0, block: Vec::new(), block_at: 0, read_budget: left }
     }
 

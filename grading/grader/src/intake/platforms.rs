@@ -128,7 +128,9 @@ fn blackboard(name: &str) -> Option<ParsedName> {
 
 fn brightspace(name: &str) -> Option<ParsedName> {
     let mut parts = name.splitn(4, " - ");
-    let (numbers, person, time) = (parts.next()?, parts.next()?, parts.next()?);
+    let numbers = parts.next()?;
+    let person = parts.next()?;
+    let time = parts.next()?;
     let (number, _) = numbers.split_once('-').filter(|(one, two)| is_number(one) && is_number(two))?;
     // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the time remains unknown.
     let handed_in = || {
@@ -147,7 +149,8 @@ fn brightspace(name: &str) -> Option<ParsedName> {
 fn canvas(name: &str) -> Option<ParsedName> {
     let parts: Vec<&str> = name.split('_').collect();
     let mut places = (1..parts.len().saturating_sub(2)).filter(|at| {
-        let (person, file) = (parts[*at], parts[at + 1]);
+        let person = parts[*at];
+        let file = parts[at + 1];
         is_number(person) && is_number(file) && file.len() > 2
     });
     let at = places.next()?;

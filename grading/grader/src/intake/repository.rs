@@ -149,7 +149,8 @@ impl Repository {
         // With `-t`, git also lists folders, so a commit that contains only nested folders still hits the limit.
         let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", commit])?;
         let mut lines = BufReader::new(listing.output());
-        let (mut wanted, mut any) = (Vec::new(), false);
+        let mut wanted = Vec::new();
+        let mut any = false;
         while !seen.is_full() {
             let mut line = Vec::new();
             let count = (&mut lines)

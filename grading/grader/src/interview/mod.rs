@@ -96,7 +96,8 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks are validated by a test");
     std::fs::create_dir_all(&arguments.out)
         .map_err(|why| CliError::usage(format!("cannot create {}: {why}", arguments.out.display())))?;
-    let (kit, count) = (Kit::discover()?, arguments.questions.get());
+    let kit = Kit::discover()?;
+    let count = arguments.questions.get();
     let mut made = QuestionCache::load(&store, &arguments.out, &rows, |row| {
         format!("{count} {}", cache_key(row, &part, &kit.version, arguments.seed))
     });
@@ -190,7 +191,8 @@ fn is_solution(own: &Files, solution: &Files, part: &str) -> bool {
     let words = |text: &str| text.split_whitespace().collect::<String>();
     let mut bodies = 0;
     let is_same = solution.iter().all(|(path, text)| {
-        let (text, own) = (String::from_utf8_lossy(text), own.get(path).cloned().unwrap_or_default());
+        let text = String::from_utf8_lossy(text);
+        let own = own.get(path).cloned().unwrap_or_default();
         let own = words(&String::from_utf8_lossy(&own));
         let regions = regions::find(&text).unwrap_or_default();
         regions.iter().filter(|region| region.lab == part).all(|region| {

@@ -117,7 +117,8 @@ mod tests {
     #[test]
     fn questions_are_reused_for_the_same_cache_key() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (out, store) = (folder.path(), Store { path: folder.path().to_owned() });
+        let out = folder.path();
+        let store = Store { path: folder.path().to_owned() };
         save(&store, out, "alice", "lab2b 1", &[question("What next?".to_owned())])
             .expect("the questions can be stored");
         let kept = load(out, "alice", "lab2b 1").expect("the questions were stored");
@@ -140,7 +141,8 @@ mod tests {
         let member = |id: &&str| Member { id: (*id).to_owned(), ..Member::default() };
         let rows = ids.iter().map(|id| Row { member: member(id), ..Row::default() }).collect::<Vec<_>>();
         let mut made = QuestionCache::load(&store, out, &rows, |row| row.member.id.clone());
-        let (mut all, mut new) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut new = Vec::new();
         for (row, id) in ids.into_iter().enumerate() {
             let questions = made.get_or_create(row, id, |asked| {
                 if id == stopped_at {

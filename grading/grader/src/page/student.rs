@@ -7,7 +7,8 @@ use std::fmt::Write;
 
 /// Returns the page.
 pub fn student(row: &Row, hides: bool) -> String {
-    let (member, student) = (&row.member, &row.student);
+    let member = &row.member;
+    let student = &row.student;
     let name = if member.name.is_empty() { &member.id } else { &member.name };
     let mut body = format!("<h1>{}</h1>\n", escape_html(name));
     let points = labs([student]).into_iter().map(|lab| {

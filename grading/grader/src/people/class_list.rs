@@ -104,12 +104,14 @@ impl ClassList {
         let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
         let deadlines = rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
         let deadlines = deadlines.transpose().map_err(|error| format!(", line {}: {error}", table.line))?;
-        let (semicolons, teams_known) = (table.delimiter == b';', teams.is_some());
+        let semicolons = table.delimiter == b';';
+        let teams_known = teams.is_some();
         let mut list = ClassList { semicolons, teams_known, ..ClassList::default() };
         let mut lines: Vec<u64> = Vec::new();
         list.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
         list.deadline_notes.extend(deadlines.iter().flat_map(|found| &found.notes).cloned());
-        let (mut staff, mut roles) = (0, BTreeSet::new());
+        let mut staff = 0;
+        let mut roles = BTreeSet::new();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
             let role = table.columns.first_cell(Field::Role, row);
@@ -250,7 +252,9 @@ fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<
         typed.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
         names.extend(Some(id).filter(|id| !id.is_empty()));
     }
-    let (name, last, email) = (one(Field::Name), one(Field::Last), one(Field::Email));
+    let name = one(Field::Name);
+    let last = one(Field::Last);
+    let email = one(Field::Email);
     let name = match (name.is_empty(), last.is_empty()) {
         (true, _) => format!("{} {last}", one(Field::First)).trim().to_owned(),
         (false, false) if !name.contains(' ') => format!("{name} {last}"),

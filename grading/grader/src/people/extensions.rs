@@ -167,7 +167,8 @@ impl DeadlineColumns {
         rows: &[StringRecord],
         rubric: &Rubric,
     ) -> Result<DeadlineColumns, String> {
-        let (zone, course_budget) = (rubric.time_zone(), rubric.late_days.unwrap_or(0));
+        let zone = rubric.time_zone();
+        let course_budget = rubric.late_days.unwrap_or(0);
         let mut found = DeadlineColumns { columns: Vec::new(), zone, course_budget, notes: Vec::new() };
         for (index, title) in titles.iter().map(clean).enumerate() {
             let column = interpret(&title, rubric.late_days.is_some()).map(|(scope, meaning)| Column {

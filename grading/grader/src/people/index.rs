@@ -160,7 +160,8 @@ fn add(to: &mut ByWord, word: String, at: usize) {
 
 /// Indexes people and groups by the names that a platform gives to their files.
 fn index_file_names(platform: Platform, people: &[Person]) -> (Platform, ByWord, ByWord) {
-    let (mut names, mut groups) = (ByWord::new(), ByWord::new());
+    let mut names = ByWord::new();
+    let mut groups = ByWord::new();
     for (at, person) in people.iter().enumerate() {
         // On these platforms each site chooses the order of first and last names.
         let has_order = matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);

@@ -131,7 +131,8 @@ impl Kit {
     /// Describes the first item required by the kit that is missing from a student's file.
     pub fn missing_item(&self, path: &str, text: &str) -> Option<String> {
         let stub = String::from_utf8_lossy(self.starter.get(path)?).into_owned();
-        let (wanted, given) = (signatures::interface(&stub).ok()?, signatures::interface(text).ok()?);
+        let wanted = signatures::interface(&stub).ok()?;
+        let given = signatures::interface(text).ok()?;
         signatures::missing(&wanted, &given).into_iter().next()
     }
 }

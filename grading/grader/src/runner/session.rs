@@ -295,7 +295,8 @@ impl Session<'_> {
             let part = tests[0].part.clone();
             let is_of_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
             let results = results.iter().filter(is_of_part).cloned().collect();
-            let (terms, notes) = (self.conditions(&part), handed.notes.clone());
+            let terms = self.conditions(&part);
+            let notes = handed.notes.clone();
             student
                 .parts
                 .insert(part, PartResult { terms, files: files.clone(), notes, results, ceiling: None });
@@ -329,8 +330,10 @@ impl Session<'_> {
         submission: &Submission,
         newest: &Student,
     ) -> Result<(), CliError> {
-        let (id, kit) = (&submission.id, &self.grader.kit);
-        let (mut stored, mut attempts) = (self.store.attempts(id)?, Vec::new());
+        let id = &submission.id;
+        let kit = &self.grader.kit;
+        let mut stored = self.store.attempts(id)?;
+        let mut attempts = Vec::new();
         for attempt in &stored {
             let mut others = attempt.clone();
             others.results.parts.retain(|part, _| !newest.parts.contains_key(part));

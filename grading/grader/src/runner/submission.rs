@@ -45,7 +45,8 @@ impl SubmittedFiles {
     /// # Errors
     /// Returns an error if they cannot be read.
     pub fn from_stored(store: &Store, id: &str, result: &PartResult) -> Result<SubmittedFiles, CliError> {
-        let (files, notes) = (store.load_files(&result.files)?, result.notes.clone());
+        let files = store.load_files(&result.files)?;
+        let notes = result.notes.clone();
         // If a submission was held because a file could not be read, its notes contain the reason. The stored copy still
         // lacks that file.
         let reason = result.results.first().and_then(|test| test.reason.clone());

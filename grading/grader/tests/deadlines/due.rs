@@ -122,7 +122,8 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
 
 #[test]
 fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
-    let (rubric, parts) = (rubric(COURSE), super::PARTS.map(str::to_owned));
+    let rubric = rubric(COURSE);
+    let parts = super::PARTS.map(str::to_owned);
     let late = |own_due_date: &str| {
         let metadata = serde_json::json!({
             "created_at": "2026-10-02T15:59:00.000000-07:00",

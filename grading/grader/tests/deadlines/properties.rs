@@ -43,7 +43,8 @@ fn an_extension_never_lowers_a_grade() {
     let mut gains = 0;
     for seed in 0..300 {
         let mut random = random(seed);
-        let (rubric, commits) = (course(&mut random), history(&mut random));
+        let rubric = course(&mut random);
+        let commits = history(&mut random);
         let column =
             ["extra days", "lab2 extension (hours)", "lab3a extension", "lab2b extra hours"][random(4)];
         let length = 1 + random(if column.contains("hours") { 60 } else { 3 });
@@ -61,13 +62,15 @@ fn handing_in_earlier_never_lowers_a_grade() {
     let mut gains = 0;
     for seed in 0..300 {
         let mut random = random(seed);
-        let (rubric, mut commits) = (course(&mut random), history(&mut random));
+        let rubric = course(&mut random);
+        let mut commits = history(&mut random);
         for index in 1..commits.len() {
             let before = commits[index - 1].passed;
             commits[index].passed = before.map(|passed| TESTS.min(passed + random(3)));
         }
         let usual = total(&grade(&rubric, ANA, &commits));
-        let (count, by) = (1 + random(commits.len()), SignedDuration::from_mins(random(3_000) as i64));
+        let count = 1 + random(commits.len());
+        let by = SignedDuration::from_mins(random(3_000) as i64);
         commits[..count].iter_mut().for_each(|commit| commit.time -= by);
         let earlier = total(&grade(&rubric, ANA, &commits));
         assert!(earlier >= usual, "seed {seed}: handing in {by:#} earlier turns {usual} into {earlier}");
@@ -109,7 +112,8 @@ fn all_exports_agree() {
             let json = text.lines().last().filter(|_| format == Format::Autolab).unwrap_or(&text);
             serde_json::from_str::<Value>(json).expect("the output is JSON")
         };
-        let (gradescope, autolab) = (export(Format::Gradescope), export(Format::Autolab));
+        let gradescope = export(Format::Gradescope);
+        let autolab = export(Format::Autolab);
         let tests =
             gradescope["tests"].as_array().into_iter().flatten().filter_map(|test| test["score"].as_f64());
         let problems =

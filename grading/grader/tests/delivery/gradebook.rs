@@ -63,7 +63,8 @@ fn an_earlier_submission_never_replaces_a_later_one() {
 /// A gradebook may cover only one section, and someone may have dropped the course.
 #[test]
 fn an_ambiguous_name_gets_no_points() {
-    let (passed, failed) = (Status::Passed, Status::Failed);
+    let passed = Status::Passed;
+    let failed = Status::Failed;
     let ana =
         |id: &str, email: &str, status| row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)]);
     let filled = |rows: Vec<_>, file: &str, platform| {

@@ -51,7 +51,9 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
 /// Creates a class: alice passed half of lab 2, bob passed all of it, carol is not fully graded, and dave submitted
 /// nothing.
 fn class() -> Gradebook {
-    let (passed, failed, open) = (Status::Passed, Status::Failed, Status::NotGraded);
+    let passed = Status::Passed;
+    let failed = Status::Failed;
+    let open = Status::NotGraded;
     let rows = vec![
         row("alice", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, failed)]),
         row("bob", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, passed)]),

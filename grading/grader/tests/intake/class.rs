@@ -78,7 +78,8 @@ fn a_file_name_cannot_claim_another_students_identity() {
         ),
         ("LATE_anon_Ab3xY_500040_", "anon_aB3xY_500018_raft.zip"),
     ];
-    let (joes, hers) = (zip(&[(ELECTION, b"joe's")]), zip(&[(ELECTION, b"hers")]));
+    let joes = zip(&[(ELECTION, b"joe's")]);
+    let hers = zip(&[(ELECTION, b"hers")]);
     for (before, other) in outer {
         for file in inner {
             let name = format!("{before}{file}");
@@ -117,7 +118,8 @@ fn reads_anonymous_canvas_assignments() {
 #[test]
 fn the_last_of_several_canvas_archives_counts() {
     let server = "kvserver/src/server.rs";
-    let (old, new) = (zip(&[(ELECTION, b"old"), (server, b"old")]), zip(&[(ELECTION, b"new")]));
+    let old = zip(&[(ELECTION, b"old"), (server, b"old")]);
+    let new = zip(&[(ELECTION, b"new")]);
     for (first, second, late) in [
         ("garcía_10008_500010_raft.zip", "garcía_LATE_10008_500020_raft-1.zip", true),
         ("garcía_LATE_10008_99999_raft-1.zip", "garcía_10008_500020_a.zip", false),

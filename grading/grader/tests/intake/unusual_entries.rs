@@ -109,7 +109,8 @@ fn duplicate_entries_resolve_to_the_last_or_exact_match() {
 fn damaged_and_unsupported_files_are_held_for_review() {
     let noise: Vec<u8> =
         (0..20_000_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
-    let (whole, packed) = (zip(&[(ELECTION, &noise)]), gzip(&tar(&[("x", &noise), (ELECTION, CODE)])));
+    let whole = zip(&[(ELECTION, &noise)]);
+    let packed = gzip(&tar(&[("x", &noise), (ELECTION, CODE)]));
     let mut encrypted = zip::ZipWriter::new(Cursor::new(Vec::new()));
     encrypted.start_file(ELECTION, SimpleFileOptions::default()).expect("a file");
     let mut encrypted = encrypted.finish().expect("writing to memory succeeds").into_inner();

@@ -57,7 +57,8 @@ fn errors_include_the_line_number() {
 
 #[test]
 fn typos_produce_suggestions() {
-    let (ids, parts) = (["alice", "bob"].map(str::to_owned), ["lab2a", "lab2b"].map(str::to_owned));
+    let ids = ["alice", "bob"].map(str::to_owned);
+    let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let check = |id, part| adjustment(id, part, 1.0).check(&ids, &parts);
     assert_eq!((check("alice", "total"), check("bob", "lab2a")), (Ok(()), Ok(())));
     assert_eq!(check("alise", "total"), Err("unknown submission `alise`; did you mean alice?".to_owned()));

@@ -109,7 +109,8 @@ fn start_clients(cluster: &Cluster) {
         let history = history.clone();
         cluster.client(async move |node| {
             for txn in first_txn..first_txn + 20 {
-                let (from, amount) = (node.random(2..=4) as u8, node.random(1..=60) as i64);
+                let from = node.random(2..=4) as u8;
+                let amount = node.random(1..=60) as i64;
                 let to = (from - 1) % 3 + 2;
                 let transfer = Transfer { from: Server(from), to: Server(to), amount };
                 let run = async {

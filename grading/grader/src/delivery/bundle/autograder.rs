@@ -227,7 +227,8 @@ fn initial_results(
             seeds: plan.parts[&test.part],
             solved: None,
         };
-        let (files, notes) = (hash(&handed.files), handed.notes.clone());
+        let files = hash(&handed.files);
+        let notes = handed.notes.clone();
         let part = PartResult { terms, files, notes, results: Vec::new(), ceiling: None };
         let part = student.parts.entry(test.part.clone()).or_insert(part);
         part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMED_OUT));

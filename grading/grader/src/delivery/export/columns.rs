@@ -51,7 +51,8 @@ pub(super) fn choose(
                 "invalid column `{pair}`; expected PART=COLUMN, for example --column 'lab2=Lab 2'"
             )));
         };
-        let (part, title) = (part.trim(), title.trim());
+        let part = part.trim();
+        let title = title.trim();
         if part != TOTAL && !graded.iter().any(|one| one == part) {
             let known: Vec<String> = graded.iter().cloned().chain([TOTAL.to_owned()]).collect();
             return Err(CliError::usage(suggest::unknown_prefix(part, &known)));

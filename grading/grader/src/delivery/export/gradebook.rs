@@ -118,7 +118,10 @@ pub fn fill_all(
         let highest = max_accepted_grade(&table, *column, platform);
         let mut too_high = Vec::new();
         let title = table.cell(titles, *column);
-        let (mut entered, mut open, mut excused, mut nothing) = (0, Vec::new(), Vec::new(), Vec::new());
+        let mut entered = 0;
+        let mut open = Vec::new();
+        let mut excused = Vec::new();
+        let mut nothing = Vec::new();
         for (person, row) in &found {
             let Some(place) = rows[*person] else { continue };
             let points = row.points(if part == TOTAL { "" } else { part });

@@ -24,7 +24,8 @@ const NAMES: &str = "similarity.csv";
 /// # Errors
 /// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
-    let (store, place) = (Store::open(&arguments.grades.grades)?, &arguments.out);
+    let store = Store::open(&arguments.grades.grades)?;
+    let place = &arguments.out;
     if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(format!(
             "{} is not empty. Choose a different folder with --out, or delete it",
@@ -82,7 +83,8 @@ fn clone_entry((path, bytes): (&String, &Vec<u8>)) -> (String, Vec<u8>) {
 
 /// Returns the files for the tool, and the table that maps numbers to names.
 pub fn build_export(tool: Tool, base: &Files, students: &[(String, String, Files)]) -> (Files, String) {
-    let (mut tree, mut names) = (Files::new(), "number,student\n".to_owned());
+    let mut tree = Files::new();
+    let mut names = "number,student\n".to_owned();
     let mut add = |name: &str, files: &Files| match tool {
         Tool::Jplag | Tool::Compare50 => {
             tree.extend(files.iter().map(|(path, bytes)| (format!("{name}/{path}"), bytes.clone())));

@@ -47,7 +47,8 @@ impl Table {
 
     /// Returns the text with the edits applied.
     pub fn text(&self) -> String {
-        let (mut text, mut at) = (String::with_capacity(self.text.len()), 0);
+        let mut text = String::with_capacity(self.text.len());
+        let mut at = 0;
         for (place, new) in self.changes.values() {
             text.push_str(&self.text[at..place.start]);
             text.push_str(new);
@@ -135,8 +136,11 @@ fn decode(bytes: &[u8]) -> (Encoding, String) {
 
 /// Returns the positions of the cells of each row.
 fn split(text: &str, delimiter: char) -> Vec<Line> {
-    let (mut rows, mut row) = (Vec::new(), Line { number: 1, cells: Vec::new() });
-    let (mut start, mut is_quoted, mut number) = (0, false, 1);
+    let mut rows = Vec::new();
+    let mut row = Line { number: 1, cells: Vec::new() };
+    let mut start = 0;
+    let mut is_quoted = false;
+    let mut number = 1;
     let mut letters = text.char_indices().peekable();
     while let Some((at, letter)) = letters.next() {
         let is_end = letter == '\n' || letter == '\r';

@@ -104,7 +104,8 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
     let told = |why: std::io::Error| format!("cannot prepare the sandbox tests: {why}");
     let folder = tempfile::tempdir().map_err(told)?;
     let place = |name: &str| folder.path().join(name);
-    let (outside, own) = (place("outside"), place("own"));
+    let outside = place("outside");
+    let own = place("own");
     // Make sure that no attempt fails merely because of file permissions.
     for folder in [folder.path(), &outside, &own] {
         fs::create_dir_all(folder).map_err(told)?;
@@ -119,7 +120,8 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
     fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(told)?;
 
     let text = |path: &Path| path.to_string_lossy().into_owned();
-    let (limits, refused) = (Limits::RUN, |ended| matches!(ended, Outcome::Code(attempt::DENIED_EXIT_CODE)));
+    let limits = Limits::RUN;
+    let refused = |ended| matches!(ended, Outcome::Code(attempt::DENIED_EXIT_CODE));
     let no_more = |ended| !matches!(ended, Outcome::Code(0) | Outcome::NotStarted);
     let attempt = |what, arguments: &[&str], limits, holds| Attempt {
         what,

@@ -109,13 +109,15 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, Str
     let (stop, stopped) = mpsc::channel();
     let printed = Arc::new(AtomicU64::new(0));
     let most = plan.limits.output;
-    let (output, errors) = (program.stdout.take(), program.stderr.take());
+    let output = program.stdout.take();
+    let errors = program.stderr.take();
     let to = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
     let to_output =
         to(std::io::stdout().as_fd()).map_err(|why| format!("cannot open its standard output: {why}"))?;
     let to_errors =
         to(std::io::stderr().as_fd()).map_err(|why| format!("cannot open its standard error: {why}"))?;
-    let (counter, teller) = (Arc::clone(&printed), stop.clone());
+    let counter = Arc::clone(&printed);
+    let teller = stop.clone();
     let errors = std::thread::spawn(move || forward_output(errors, to_errors, most, &counter, &teller));
     let teller = stop.clone();
     let output = std::thread::spawn(move || {
