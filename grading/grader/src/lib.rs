@@ -13,6 +13,8 @@
 //! could access the results is held for review. If the kit or the machine fails, the result is *not graded*, never a zero.
 
 #[macro_use]
+mod html;
+#[macro_use]
 mod say;
 
 pub mod cli;

@@ -38,7 +38,7 @@ struct Lists {
 
 impl Lists {
     fn load(&self, rubric: &Rubric) -> Result<(Option<ClassList>, Option<Times>), CliError> {
-        let people = self.people.as_ref().map(|path| ClassList::load_for(path, rubric)).transpose();
+        let people = self.people.as_ref().map(|path| ClassList::load(path, rubric)).transpose();
         let times = self.times.as_ref().map(|path| Times::load(path, &rubric.time_zone())).transpose();
         Ok((people.map_err(CliError::usage)?, times.map_err(CliError::usage)?))
     }

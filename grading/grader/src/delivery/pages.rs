@@ -8,6 +8,7 @@
 use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
 use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::spreadsheet::escape_formula;
 use crate::grades::store::Store;
 use crate::intake::{self, Platform, Submission};
 use crate::people::{Adjustment, Index, Person};
@@ -90,8 +91,7 @@ fn write_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<E
         if member.email.is_empty() {
             without_address.push(member.display_name());
         }
-        let who = if member.name.is_empty() { &member.id } else { &member.name };
-        let cells = [summary::escape_formula(&member.email), summary::escape_formula(who), name.clone()];
+        let cells = [escape_formula(&member.email), escape_formula(member.name_or_id()), name.clone()];
         list.write_record(&cells).map_err(|why| fault(&why))?;
         all.insert(name, page);
     }

@@ -157,11 +157,12 @@ impl Member {
 
     /// Returns the student's ID and, if known, name, for messages to instructors.
     pub fn display_name(&self) -> String {
-        if self.name.is_empty() || self.name == self.id {
-            self.id.clone()
-        } else {
-            format!("{} ({})", self.id, self.name)
-        }
+        self.person().display_name()
+    }
+
+    /// Returns the student's name or, if it is unknown, their ID.
+    pub fn name_or_id(&self) -> &str {
+        if self.name.is_empty() { &self.id } else { &self.name }
     }
 
     /// Returns every submission that counts for this student in at least one part.

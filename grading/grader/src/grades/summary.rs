@@ -148,11 +148,6 @@ pub fn load_previous(store: &Store) -> Result<Vec<Row>, CliError> {
     Ok(grades.into_iter().flat_map(|grades| grades.students).map(row).collect())
 }
 
-/// Prevents spreadsheets from interpreting text as a formula.
-pub fn escape_formula(text: &str) -> String {
-    spreadsheet::escape_formula(text)
-}
-
 /// Returns the terminal table: one line per student, with the points for each lab and the first problem.
 pub fn table(book: &Gradebook) -> String {
     let labs = labs(book.rows.iter().map(|row| &row.student));

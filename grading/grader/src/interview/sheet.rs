@@ -2,9 +2,9 @@
 
 use super::{Question, Task};
 use crate::grades::gradebook::Row;
-use crate::page::{escape_html, page};
+use crate::html::Html;
+use crate::page::page;
 use labs::files::Files;
-use std::fmt::Write;
 
 /// Additional styles for the sheet.
 const STYLE: &str = "<style>
@@ -17,10 +17,10 @@ pre { white-space: pre-wrap; font-size: 12px; }
 </style>";
 
 /// Escapes text, and formats what is between backticks as code.
-fn with_code(text: &str) -> String {
+fn with_code(text: &str) -> Html {
     let format =
-        |(number, piece)| if number % 2 == 1 { format!("<code>{piece}</code>") } else { String::from(piece) };
-    escape_html(text).split('`').enumerate().map(format).collect()
+        |(index, piece)| if index % 2 == 1 { html!("<code>{}</code>", piece) } else { Html::from(piece) };
+    text.split('`').enumerate().map(format).collect()
 }
 
 pub(super) struct Sheet<'a> {
@@ -37,16 +37,16 @@ pub(super) struct Sheet<'a> {
 impl Sheet<'_> {
     pub(super) fn html(&self) -> String {
         let member = &self.row.member;
-        let who = if member.name.is_empty() { &member.id } else { &member.name };
-        let title = format!("{who}: questions about {}", self.part);
-        let mut body = format!(
-            "{STYLE}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and what \
+        let title = format!("{}: questions about {}", member.name_or_id(), self.part);
+        let mut body = html!(
+            "{}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and what \
              precedes them, but not the answers. What counts is whether they can explain their code, not \
              whether they guess right, so let them look at it. It is listed at the end.</p>\n",
-            escape_html(&title)
+            Html::from_static(STYLE),
+            &title
         );
         if self.uses_released_solution {
-            body.push_str(
+            body += html!(
                 "<p><strong>This part is the released solution.</strong> Tell the student first that you \
                  know this, and that the questions are about that code, which they are expected to \
                  understand.</p>\n",
@@ -55,91 +55,82 @@ impl Sheet<'_> {
         match &self.questions {
             Ok(questions) => {
                 for (number, question) in (1..).zip(questions) {
-                    body.push_str(&self.question(number, question));
+                    body += question_section(number, question);
                 }
             }
             Err(why) => {
-                let _ = writeln!(
-                    body,
-                    "<p>There are no questions: {}. Ask what the student tried, and what the last failing \
-                     test reports.</p>",
-                    escape_html(why)
+                body += html!(
+                    "<p>There are noquestions: {}. Ask what the student tried, and what the last failing \
+                     testreports.</p>\n",
+                    why
                 );
             }
         }
         if let Some(Task { task, place, breaks, .. }) = self.task {
-            let _ = writeln!(
-                body,
-                "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what could \
-                 break?</p>\n<details><summary>A good \
-                 answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n<div \
-                 class=\"room\"></div>\n</section>",
-                escape_html(task),
-                escape_html(place),
-                escape_html(breaks)
+            body += html!(
+                "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what could break?</p>\n\
+                 <details><summary>A good answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n\
+                 <div class=\"room\"></div>\n</section>\n",
+                task,
+                place,
+                breaks
             );
         }
-        let _ = writeln!(
-            body,
-            "<p>To record the result without changing points, visible only to you and the student, \
-             run:</p>\n<pre>cargo grade adjust {} {} +0 --why 'interview: …'</pre>",
-            escape_html(&member.id),
-            escape_html(self.part)
+        body += html!(
+            "<p>To recordthe result without changing points, visible only to you and the student, \
+             run:</p>\n<pre>cargo grade adjust {} {} +0 --why 'interview: …'</pre>\n",
+            &member.id,
+            self.part
         );
-        body.push_str(&self.listings());
-        page(&title, &body)
+        body += self.listings();
+        page(&title, body)
     }
 
     /// Returns the code with line numbers, because the student's own copy may have changed since. Only the files that the
     /// questions name are printed on paper.
-    fn listings(&self) -> String {
-        let Ok(questions) = &self.questions else { return String::new() };
+    fn listings(&self) -> Html {
+        let Ok(questions) = &self.questions else { return Html::default() };
         let choices = questions.iter().flat_map(|one| &one.choices).map(|choice| &choice.text);
         let places = questions.iter().flat_map(|one| &one.lines).chain(choices);
         let names: Vec<&str> = places.filter_map(|place| Some(place.rsplit_once(':')?.0)).collect();
-        let mut out = String::new();
+        let mut html = Html::default();
         for (path, bytes) in &self.code {
             let class =
                 if names.contains(&path.rsplit('/').next().unwrap_or(path)) { "code" } else { "screen" };
-            let _ = writeln!(out, "<div class=\"{class}\"><h2>{}</h2>\n<pre>", escape_html(path));
+            html += html!("<div class=\"{}\"><h2>{}</h2>\n<pre>\n", class, path);
             for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
-                let _ = writeln!(out, "{number:4}  {}", escape_html(line));
+                html += html!("{:>4}  {}\n", number, line);
             }
-            out.push_str("</pre></div>\n");
+            html += html!("</pre></div>\n");
         }
-        out
+        html
     }
+}
 
-    fn question(&self, number: usize, question: &Question) -> String {
-        let Question { test, seed, before, text, choices, right, after, lines, source } = question;
-        // Some questions have no diagram.
-        let drawn = |text: &str| {
-            if text.is_empty() { String::new() } else { format!("<pre>{}</pre>\n", escape_html(text)) }
-        };
-        let mut out =
-            format!("<section>\n<h2>{number}</h2>\n{}<p>{}</p>\n<ol>\n", drawn(before), with_code(text));
-        for choice in choices {
-            let _ = writeln!(out, "<li>{}</li>", with_code(&choice.text));
-        }
-        let _ = writeln!(
-            out,
-            "</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>",
-            right + 1
-        );
-        out += &drawn(after);
-        for (place, choice) in (1..).zip(choices).filter(|(place, _)| *place != right + 1) {
-            let _ = writeln!(out, "<p>{place} {}</p>", with_code(&choice.why));
-        }
-        let _ = write!(out, "<p>Relevant lines: {}.", escape_html(&lines.join(", ")));
-        if !source.is_empty() {
-            let _ = write!(out, " Further reading: {}.", escape_html(source));
-        }
-        if !test.is_empty() {
-            let replay = format!("cargo labs replay {} {seed}", escape_html(test));
-            let _ =
-                write!(out, " To see the run, use <code>{replay}</code> in a checkout of the submission.");
-        }
-        out.push_str("</p>\n</details>\n<div class=\"room\"></div>\n</section>\n");
-        out
+fn question_section(number: usize, question: &Question) -> Html {
+    let Question { test, seed, before, text, choices, right, after, lines, source } = question;
+    // Some questions have no diagram.
+    let diagram = |text: &str| if text.is_empty() { Html::default() } else { html!("<pre>{}</pre>\n", text) };
+    let mut html =
+        html!("<section>\n<h2>{}</h2>\n{}<p>{}</p>\n<ol>\n", number, diagram(before), with_code(text));
+    for choice in choices {
+        html += html!("<li>{}</li>\n", with_code(&choice.text));
     }
+    html += html!("</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n", right + 1);
+    html += diagram(after);
+    for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != right + 1) {
+        html += html!("<p>{} {}</p>\n", number, with_code(&choice.why));
+    }
+    html += html!("<p>Relevant lines: {}.", lines.join(", "));
+    if !source.is_empty() {
+        html += html!(" Further reading: {}.", source);
+    }
+    if !test.is_empty() {
+        html += html!(
+            " To see the run, use <code>cargo labs replay {} {}</code> in a checkout of the submission.",
+            test,
+            seed
+        );
+    }
+    html!("{}</p>\n</details>\n<div class=\"room\"></div>\n</section>\n", html)
 }

@@ -1,11 +1,11 @@
 //! The class overview page: the distribution of points, the results of each test, and the most common failures. It
 //! contains no names.
 
-use super::{escape_html, page};
+use super::page;
 use crate::grades::gradebook::Gradebook;
 use crate::grades::record::{Status, Student, TestResult, format_points, labs};
+use crate::html::Html;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 /// Number of bins in the histogram of points.
 const HISTOGRAM_BINS: usize = 10;
@@ -20,29 +20,30 @@ pub fn class(book: &Gradebook) -> String {
     students.sort_by_key(|student| &student.id);
     students.dedup_by_key(|student| &student.id);
     let students = &students[..];
-    let mut body = format!("<h1>Class overview: {} submissions</h1>\n", students.len());
-    body.push_str("<p class=\"soft\">This page contains no names. Its points are those of the tests, before late penalties and \
-        adjustments.</p>\n");
+    let mut body = html!("<h1>Class overview: {} submissions</h1>\n", students.len());
+    body += html!(
+        "<p class=\"soft\">This page contains no names. Its points are those of the tests, before late penalties and \
+         adjustments.</p>\n"
+    );
     for lab in labs(students.iter().copied()) {
-        write_histogram(&mut body, students, lab);
+        body += histogram(students, lab);
     }
-    write_causes(&mut body, students);
-    write_pass_counts(&mut body, students);
-    page("Class grades", &body)
+    body += common_failures(students);
+    body += pass_counts(students);
+    page("Class grades", body)
 }
 
-/// Adds a histogram of the points for a lab.
-fn write_histogram(body: &mut String, students: &[&Student], lab: &str) {
+/// Returns a histogram of the points for a lab.
+fn histogram(students: &[&Student], lab: &str) -> Html {
     let all = students.iter().map(|student| student.points(lab)).filter(|points| points.most > 0.0);
     // Ungraded points must not count as zero.
     let (points, open): (Vec<_>, Vec<_>) = all.partition(|points| points.open == 0.0);
     let left_out = match open.len() {
-        0 => String::new(),
-        count => format!("<p class=\"soft\">{count} not fully graded yet, and not included here.</p>\n"),
+        0 => Html::default(),
+        count => html!("<p class=\"soft\">{} notfully graded yet, and not included here.</p>\n", count),
     };
     if points.is_empty() {
-        let _ = writeln!(body, "<h2>{lab}</h2>\n{left_out}");
-        return;
+        return html!("<h2>{}</h2>\n{}\n", lab, left_out);
     }
     let most = points.iter().map(|points| points.most).fold(0.0, f64::max);
     let mut counts = [0_usize; HISTOGRAM_BINS];
@@ -53,10 +54,10 @@ fn write_histogram(body: &mut String, students: &[&Student], lab: &str) {
     let mut sorted: Vec<f64> = points.iter().map(|one| one.points).collect();
     sorted.sort_by(f64::total_cmp);
     let median = sorted.get(sorted.len() / 2).copied().unwrap_or(0.0);
-    let _ = writeln!(
-        body,
-        "<h2>{lab}: median {} of {} points</h2>\n<div class=\"columns\" role=\"img\" \
-         aria-label=\"Distribution of points in {lab}\">",
+    let mut html = html!(
+        "<h2>{0}: median {1} of {2} points</h2>\n<div class=\"columns\" role=\"img\" \
+         aria-label=\"Distribution of points in {0}\">\n",
+        lab,
         format_points(median),
         format_points(most)
     );
@@ -64,14 +65,13 @@ fn write_histogram(body: &mut String, students: &[&Student], lab: &str) {
     for (column, count) in counts.iter().enumerate() {
         let from = most * column as f64 / HISTOGRAM_BINS as f64;
         let height = count * 80 / highest;
-        let _ =
-            writeln!(body, "<div>{count}<i style=\"height:{height}px\"></i>{}+</div>", format_points(from));
+        html += html!("<div>{}<i style=\"height:{}px\"></i>{}+</div>\n", count, height, format_points(from));
     }
-    let _ = write!(body, "</div>\n{left_out}");
+    html!("{}</div>\n{}", html, left_out)
 }
 
-/// Adds the most common causes of failures, each with an example.
-fn write_causes(body: &mut String, students: &[&Student]) {
+/// Returns the most common causes of failures, each with an example.
+fn common_failures(students: &[&Student]) -> Html {
     let mut causes: BTreeMap<&str, (Vec<&str>, &TestResult)> = BTreeMap::new();
     for student in students {
         for result in student.results().filter(|result| result.status == Status::Failed) {
@@ -86,46 +86,46 @@ fn write_causes(body: &mut String, students: &[&Student]) {
         causes.into_values().map(|(whose, first)| (whose.len(), first)).collect();
     causes.sort_by_key(|(count, first)| (std::cmp::Reverse(*count), &first.test));
     if causes.is_empty() {
-        return;
+        return Html::default();
     }
-    body.push_str(
-        "<h2>Most common failures</h2>\n<table>\n<tr><th \
-        class=\"number\">students</th><th>example</th></tr>\n",
-    );
-    for (count, example) in causes.into_iter().take(MAX_CAUSES) {
-        let _ = writeln!(
-            body,
-            "<tr><td class=\"number\">{count}</td><td>{} <span class=\"soft\">({})</span></td></tr>",
-            escape_html(example.reason.as_deref().unwrap_or_default()),
-            escape_html(&example.test)
-        );
-    }
-    body.push_str("</table>\n");
+    let row = |(count, example): (usize, &TestResult)| {
+        html!(
+            "<tr><td class=\"number\">{}</td><td>{} <span class=\"soft\">({})</span></td></tr>\n",
+            count,
+            example.reason.as_deref().unwrap_or_default(),
+            &example.test
+        )
+    };
+    html!(
+        "<h2>Most common failures</h2>\n<table>\n<tr><th class=\"number\">students</th><th>example</th></tr>\n{}</table>\n",
+        causes.into_iter().take(MAX_CAUSES).map(row).collect::<Html>()
+    )
 }
 
-/// Adds the number of students who passed each test.
-fn write_pass_counts(body: &mut String, students: &[&Student]) {
+/// Returns the number of students who passed each test.
+fn pass_counts(students: &[&Student]) -> Html {
     let mut tests: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
     for result in students.iter().flat_map(|student| student.results()) {
         tests.entry(&result.test).or_default()[result.status as usize] += 1;
     }
-    body.push_str(
+    let mut html = html!(
         "<h2>All tests</h2>\n<table>\n<tr><th>test</th><th class=\"number\">passed</th><th \
         class=\"number\">failed</th><th class=\"number\">not graded</th><th></th></tr>\n",
     );
     for (test, counts) in tests {
         let all = counts.iter().sum::<usize>().max(1) as f64;
         let classes = ["passed", "failed", "not-graded"];
-        let parts = counts.iter().zip(classes).map(|(count, class)| {
-            format!("<i class=\"{class}\" style=\"width:{:.1}%\"></i>", *count as f64 / all * 100.0)
+        let bar = counts.iter().zip(classes).map(|(count, class)| {
+            let percent = format!("{:.1}", *count as f64 / all * 100.0);
+            html!("<i class=\"{}\" style=\"width:{}%\"></i>", class, percent)
         });
-        let cells = counts.map(|count| format!("<td class=\"number\">{count}</td>")).concat();
-        let _ = writeln!(
-            body,
-            "<tr><td><code>{}</code></td>{cells}<td><div class=\"bar\" aria-hidden=\"true\">{}</div></td></tr>",
-            escape_html(test),
-            parts.collect::<String>()
+        let cells = counts.iter().map(|count| html!("<td class=\"number\">{}</td>", count));
+        html += html!(
+            "<tr><td><code>{}</code></td>{}<td><div class=\"bar\" aria-hidden=\"true\">{}</div></td></tr>\n",
+            test,
+            cells.collect::<Html>(),
+            bar.collect::<Html>()
         );
     }
-    body.push_str("</table>\n");
+    html!("{}</table>\n", html)
 }

@@ -8,35 +8,21 @@ mod student;
 pub use class::class;
 pub use student::student;
 
+use crate::html::Html;
+
 /// The style sheet. The colours match `cargo tracecheck view`.
 const STYLE: &str = include_str!("style.css");
 
 /// Returns a complete page.
-pub(crate) fn page(title: &str, body: &str) -> String {
-    let title = escape_html(title);
-    format!(
+pub(crate) fn page(title: &str, body: Html) -> String {
+    let page = html!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<link rel=\"icon\" href=\"data:,\">\n\
-         <title>{title}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n{body}</body>\n</html>\n"
-    )
-}
-
-/// Escapes text for HTML. Terminal control characters are removed as well, in case the page's source is printed to a
-/// terminal.
-pub fn escape_html(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&#39;"),
-            '\n' | '\t' => out.push(letter),
-            _ if letter.is_control() => out.push('\u{fffd}'),
-            _ => out.push(letter),
-        }
-    }
-    out
+         <title>{}</title>\n<style>\n{}</style>\n</head>\n<body>\n{}</body>\n</html>\n",
+        title,
+        Html::from_static(STYLE),
+        body
+    );
+    page.into_string()
 }

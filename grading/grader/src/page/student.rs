@@ -1,64 +1,52 @@
 //! A student's page: their points and, for each test that did not pass, the report that their own kit would print.
 
-use super::{escape_html, page};
+use super::page;
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Status, TestResult, format_points, labs};
-use std::fmt::Write;
+use crate::html::Html;
 
 /// Returns the page.
-pub fn student(row: &Row, hides: bool) -> String {
-    let member = &row.member;
+pub fn student(row: &Row, has_hidden_tests: bool) -> String {
     let student = &row.student;
-    let name = if member.name.is_empty() { &member.id } else { &member.name };
-    let mut body = format!("<h1>{}</h1>\n", escape_html(name));
-    let points = labs([student]).into_iter().map(|lab| {
-        let points = row.points(lab);
-        let shown = points.format_long();
+    let name = row.member.name_or_id();
+    let points = labs([student]).into_iter().enumerate().map(|(index, lab)| {
+        let points = row.points(lab).format_long();
         // Only the number is bold.
-        let (first, rest) = shown
-            .split_once([' ', ','])
-            .map_or((shown.as_str(), ""), |(first, _)| shown.split_at(first.len()));
-        format!("{lab}: <b>{first}</b>{rest}")
+        let (number, rest) = points.split_at(points.find([' ', ',']).unwrap_or(points.len()));
+        html!("{}{}: <b>{}</b>{}", if index == 0 { "" } else { " · " }, lab, number, rest)
     });
-    let _ = writeln!(body, "<p>{}</p>", points.collect::<Vec<_>>().join(" · "));
+    let mut body = html!("<h1>{}</h1>\n<p>{}</p>\n", name, points.collect::<Html>());
     let mut notes = row.remarks();
-    if hides {
+    if has_hidden_tests {
         notes.push(
             "Some tests are hidden. This page shows neither their results nor their points.".to_owned(),
         );
     }
     for note in notes {
-        let _ = writeln!(body, "<p>{}</p>", escape_html(&note));
+        body += html!("<p>{}</p>\n", note);
     }
-    let first = student.first_problem().map(|result| result.test.clone());
+    let first_problem = student.first_problem().map(|result| &result.test);
     for (name, part) in &student.parts {
-        let points = row.points(name);
-        let _ = writeln!(
-            body,
-            "<h2>{name}: {}</h2>\n<table>\n<tr><th>test</th><th>result</th><th \
-             class=\"number\">points</th></tr>",
-            points.format_long()
-        );
+        body += html!("<h2>{}: {}</h2>\n<table>\n", name, row.points(name).format_long());
+        body += html!("<tr><th>test</th><th>result</th><th class=\"number\">points</th></tr>\n");
         for result in &part.results {
-            write_test(&mut body, result, first.as_deref() == Some(&result.test));
+            body += test_row(result, first_problem == Some(&result.test));
         }
-        body.push_str("</table>\n");
         let seeds = part.terms.seeds;
-        let _ = writeln!(
-            body,
-            "<p class=\"soft\">Each test ran with seeds {} to {}, stopping at the first failure. Kit {}, \
-             sandbox {}.</p>",
+        body += html!(
+            "</table>\n<p class=\"soft\">Each test ran with seeds {} to {}, stopping at the first failure. Kit {}, \
+             sandbox {}.</p>\n",
             seeds.first,
             seeds.first + seeds.count - 1,
-            escape_html(&part.terms.kit),
-            escape_html(&part.terms.sandbox)
+            &part.terms.kit,
+            &part.terms.sandbox
         );
     }
-    page(&format!("{name}: grades"), &body)
+    page(&format!("{name}: grades"), body)
 }
 
-fn write_test(body: &mut String, result: &TestResult, open: bool) {
-    let (class, word) = match result.status {
+fn test_row(result: &TestResult, is_expanded: bool) -> Html {
+    let (class, label) = match result.status {
         Status::Passed => ("passed", "✓ passed"),
         Status::Failed => ("failed", "✗ failed"),
         Status::NotGraded => ("not-graded", "? not graded"),
@@ -68,27 +56,27 @@ fn write_test(body: &mut String, result: &TestResult, open: bool) {
         Status::Failed => format!("0 of {}", format_points(result.worth)),
         Status::NotGraded => format!("? of {}", format_points(result.worth)),
     };
-    let _ = write!(body, "<tr><td><code>{}</code>", escape_html(&result.test));
+    let mut cell = html!("<code>{}</code>", &result.test);
     if result.on_reference {
-        body.push_str(
-            "<p>This test passed with the reference Raft instead of your own, and counts as \
-            passed.</p>",
+        cell += html!(
+            "<p>This test passed with the reference Raft instead of your own, and counts as passed.</p>"
         );
     }
     if let Some(reason) = &result.reason {
-        let _ = write!(body, "<p>{}</p>", escape_html(reason));
+        cell += html!("<p>{}</p>", reason);
     }
     if let Some(report) = &result.report {
-        let open = if open { " open" } else { "" };
-        let _ = write!(
-            body,
-            "<details{open}><summary>Test report</summary><pre>{}</pre></details>",
-            escape_html(report)
-        );
+        let attribute = if is_expanded { html!(" open") } else { Html::default() };
+        cell += html!("<details{}><summary>Test report</summary><pre>{}</pre></details>", attribute, report);
     }
     if let Some(command) = result.replay_command() {
-        let _ = write!(body, "<p>To reproduce it, run <code>{}</code></p>", escape_html(&command));
+        cell += html!("<p>To reproduce it, run <code>{}</code></p>", command);
     }
-    let _ =
-        writeln!(body, "</td><td class=\"state {class}\">{word}</td><td class=\"number\">{points}</td></tr>");
+    html!(
+        "<tr><td>{}</td><td class=\"state {}\">{}</td><td class=\"number\">{}</td></tr>\n",
+        cell,
+        class,
+        label,
+        points
+    )
 }

@@ -32,6 +32,14 @@ pub struct Person {
     pub other_ids: Vec<String>,
 }
 
+impl Person {
+    /// Returns the ID and, if known, the name, for messages to instructors.
+    pub(crate) fn display_name(&self) -> String {
+        let Person { id, name, .. } = self;
+        if name.is_empty() || name == id { id.clone() } else { format!("{id} ({name})") }
+    }
+}
+
 /// The class list.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClassList {
@@ -57,28 +65,11 @@ const NOT_STUDENTS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"]
 const SUMMARY_LABELS: [&str; 4] = ["total", "sum", "average", "count"];
 
 impl ClassList {
-    /// Reads the file.
+    /// Reads the file, with the teams, the time zone and the late days of this rubric.
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to do.
-    pub fn load(path: &Path) -> Result<ClassList, String> {
-        ClassList::load_with_teams(path, None)
-    }
-
-    /// Like [`ClassList::load`]. If a cell contains several groups, only those whose names start with `teams` are
-    /// teams.
-    ///
-    /// # Errors
-    /// See [`ClassList::load`].
-    pub fn load_with_teams(path: &Path, teams: Option<&str>) -> Result<ClassList, String> {
-        ClassList::load_for(path, &Rubric { teams: teams.map(str::to_owned), ..Rubric::default() })
-    }
-
-    /// Like [`ClassList::load`], with the teams, the time zone and the late days of this rubric.
-    ///
-    /// # Errors
-    /// See [`ClassList::load`].
-    pub fn load_for(path: &Path, rubric: &Rubric) -> Result<ClassList, String> {
+    pub fn load(path: &Path, rubric: &Rubric) -> Result<ClassList, String> {
         let (text, name) = super::read(path)?;
         let read = ClassList::parse_with_lines(&text, Some(rubric));
         let (mut list, _) = read.map_err(|why| format!("{name}{why}"))?;

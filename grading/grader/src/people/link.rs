@@ -85,7 +85,7 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClas
         .people
         .iter()
         .filter(|one| one.submission.is_none())
-        .map(|one| display_name(&one.person))
+        .map(|one| one.person.display_name())
         .collect();
     if !nothing.is_empty() {
         linked.notes.push(format!("No submission from {}.", nothing.join(", ")));
@@ -164,7 +164,7 @@ fn owners(
                 Ok(found) => owners.extend(found),
                 Err(candidates) => {
                     let names: Vec<String> =
-                        candidates.iter().map(|at| display_name(&list.people[*at])).collect();
+                        candidates.iter().map(|at| list.people[*at].display_name()).collect();
                     notes.push(format!(
                         "{} may belong to {}, so it does not count yet. To assign it, enter `{}` in the \
                          student's `login` column.",
@@ -209,7 +209,7 @@ fn unassign_namesakes(
              assign it, enter the platform's number, for example `{example}`, in the student's `login` \
              column.",
             ids.join(" and "),
-            display_name(about)
+            about.display_name()
         ));
         for at in others {
             owners[at].remove(&person);
@@ -251,12 +251,4 @@ fn link_without_list(submissions: &[Submission]) -> MatchedClass {
         submission.submitters.iter().enumerate().map(member)
     });
     MatchedClass { people: people.collect(), ..MatchedClass::default() }
-}
-
-pub(super) fn display_name(person: &Person) -> String {
-    if person.name.is_empty() || person.name == person.id {
-        person.id.clone()
-    } else {
-        format!("{} ({})", person.id, person.name)
-    }
 }

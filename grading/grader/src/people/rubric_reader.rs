@@ -28,8 +28,8 @@ const SETTINGS: [&str; 11] = [
     "points",
     "limits",
 ];
-/// The names of all limits, each with an example.
-const LIMITS: [(&str, u64); 3] = [("seconds", 60), ("minutes", 30), ("megabytes", 2048)];
+/// The names of all limits.
+const LIMITS: [&str; 3] = ["seconds", "minutes", "megabytes"];
 
 /// An error, with its position in the text.
 struct SettingError(Option<Range<usize>>, String);
@@ -66,11 +66,9 @@ fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
     // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
     let text = &text.replace('\u{a0}', " ");
     let document = Document::parse(text.as_str()).map_err(|error| {
-        let message = error.message().lines().collect::<Vec<_>>().join(", ");
-        at_line(SettingError(
-            error.span(),
-            format!("invalid TOML ({message}). Write settings in the form `seeds = 100`"),
-        ))
+        let cause = error.message().lines().collect::<Vec<_>>().join(", ");
+        let message = format!("invalid TOML ({cause}). Write settings in the form `seeds = 100`");
+        at_line(SettingError(error.span(), message))
     })?;
     let mut rubric = Rubric::default();
     let names = Names::new(tests);
@@ -93,25 +91,7 @@ fn read_setting(
 ) -> ParseResult<()> {
     match key {
         "zone" => {}
-        "deadline" => match item.as_table_like() {
-            None => {
-                let deadline = parse_deadline(item, rubric)?;
-                rubric.deadlines.extend(names.parts.iter().map(|part| (part.clone(), deadline)));
-            }
-            Some(parts) => {
-                // A part's own deadline takes precedence over its lab's.
-                let mut entries: Vec<_> = parts.iter().collect();
-                entries.sort_by_key(|(name, _)| names.is_part(name));
-                for (name, item) in entries {
-                    let covered: Vec<&String> = names.parts.iter().filter(|part| is_in(part, name)).collect();
-                    if covered.is_empty() {
-                        return Err(unknown_name("part", name, &names.parts, item.span()));
-                    }
-                    let deadline = parse_deadline(item, rubric)?;
-                    rubric.deadlines.extend(covered.into_iter().map(|part| (part.clone(), deadline)));
-                }
-            }
-        },
+        "deadline" => read_deadlines(rubric, item, names)?,
         "grace" => rubric.grace = parse_grace(item)?,
         "late" => {
             let text = item.as_str().ok_or_else(|| {
@@ -122,60 +102,20 @@ fn read_setting(
         "late-days" => rubric.late_days = Some(parse_count(item, "late-days", 4)?),
         "teams" => {
             let teams = item.as_str().map(str::trim).filter(|teams| !teams.is_empty());
-            rubric.teams = Some(
-                teams
-                    .ok_or_else(|| invalid_value(item, "expected a string, for example `teams = \"Team\"`"))?
-                    .to_owned(),
-            );
+            let expected = "expected a string, for example `teams = \"Team\"`";
+            rubric.teams = Some(teams.ok_or_else(|| invalid_value(item, expected))?.to_owned());
         }
         "data-loss" => rubric.data_loss = Some(parse_percentage(item)?),
         "seeds" => rubric.seeds = Some(parse_count(item, "seeds", 100)?),
-        "hidden" => {
-            let hidden = item
-                .as_array()
-                .ok_or_else(|| invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`"))?;
-            for value in hidden {
-                let name = value.as_str().ok_or_else(|| {
-                    invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`")
-                })?;
-                rubric.hidden.extend(names.tests(name, value.span())?.iter().map(|test| test.name.clone()));
-            }
-        }
-        "points" => {
-            let points = item.as_table_like().ok_or_else(|| {
-                invalid_value(item, "expected a table: write `[points]` above lines such as `lab2b = 40`")
-            })?;
-            read_points(rubric, points, names)?;
-        }
-        "limits" => {
-            let limits = item.as_table_like().ok_or_else(|| {
-                invalid_value(item, "expected a table: write `[limits]` above lines such as `seconds = 60`")
-            })?;
-            for (key, item) in limits.iter() {
-                let Some((_, example)) = LIMITS.iter().find(|(name, _)| *name == key) else {
-                    return Err(unknown_name(
-                        "limit",
-                        key,
-                        &LIMITS.map(|(name, _)| name.to_owned()),
-                        item.span(),
-                    ));
-                };
-                let count = Some(parse_count(item, key, *example)?);
-                match key {
-                    "seconds" => rubric.seconds = count,
-                    "minutes" => rubric.minutes = count,
-                    _ => rubric.megabytes = count,
-                }
-            }
-        }
+        "hidden" => read_hidden(rubric, item, names)?,
+        "points" => read_points(rubric, item, names)?,
+        "limits" => read_limits(rubric, item)?,
         _ => {
             let place = table.key(key).and_then(toml_edit::Key::span).or_else(|| item.span());
             // A test or part at the top level means that `[points]` is missing.
             if names.tests(key, None).is_ok() {
-                return Err(SettingError(
-                    place,
-                    format!("`{key}` must be in a table: write `[points]` above it"),
-                ));
+                let message = format!("`{key}` mustbe in a table: write `[points]` aboveit");
+                return Err(SettingError(place, message));
             }
             return Err(unknown_name("setting", key, &SETTINGS.map(str::to_owned), place));
         }
@@ -183,8 +123,54 @@ fn read_setting(
     Ok(())
 }
 
+/// Reads one deadline for all parts, or the `[deadline]` table.
+fn read_deadlines(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResult<()> {
+    let Some(table) = item.as_table_like() else {
+        let deadline = parse_deadline(item, rubric)?;
+        rubric.deadlines.extend(names.parts.iter().map(|part| (part.clone(), deadline)));
+        return Ok(());
+    };
+    // A part's own deadline takes precedence over its lab's.
+    let mut entries: Vec<_> = table.iter().collect();
+    entries.sort_by_key(|(name, _)| names.is_part(name));
+    for (name, item) in entries {
+        let parts: Vec<&String> = names.parts.iter().filter(|part| is_in(part, name)).collect();
+        if parts.is_empty() {
+            return Err(unknown_name("part", name, &names.parts, item.span()));
+        }
+        let deadline = parse_deadline(item, rubric)?;
+        rubric.deadlines.extend(parts.into_iter().map(|part| (part.clone(), deadline)));
+    }
+    Ok(())
+}
+
+fn read_hidden(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResult<()> {
+    let invalid_list = || invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`");
+    for value in item.as_array().ok_or_else(invalid_list)? {
+        let tests = names.tests(value.as_str().ok_or_else(invalid_list)?, value.span())?;
+        rubric.hidden.extend(tests.iter().map(|test| test.name.clone()));
+    }
+    Ok(())
+}
+
+fn read_limits(rubric: &mut Rubric, item: &Item) -> ParseResult<()> {
+    let expected = "expected a table: write `[limits]` above lines such as `seconds = 60`";
+    for (key, item) in item.as_table_like().ok_or_else(|| invalid_value(item, expected))?.iter() {
+        let (limit, example) = match key {
+            "seconds" => (&mut rubric.seconds, 60),
+            "minutes" => (&mut rubric.minutes, 30),
+            "megabytes" => (&mut rubric.megabytes, 2048),
+            _ => return Err(unknown_name("limit", key, &LIMITS.map(str::to_owned), item.span())),
+        };
+        *limit = Some(parse_count(item, key, example)?);
+    }
+    Ok(())
+}
+
 /// Reads the `[points]` table. Tests take precedence over parts, and parts over labs, regardless of their order.
-fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Names<'_>) -> ParseResult<()> {
+fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResult<()> {
+    let expected = "expected a table: write `[points]` above lines such as `lab2b = 40`";
+    let table = item.as_table_like().ok_or_else(|| invalid_value(item, expected))?;
     let mut parts = Vec::new();
     for (name, item) in table.iter() {
         let typed = || item.as_str()?.trim().parse().ok();
@@ -208,12 +194,9 @@ fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Na
         // Shares of a part are hundredths, whose sum is not exact.
         let taken = (taken * 100.0).round() / 100.0;
         if taken > points || (others.is_empty() && taken < points) {
-            return Err(SettingError(
-                place,
-                format!(
-                    "{part} is worth {points} points, but its tests add up to {taken}. Change one of them"
-                ),
-            ));
+            let message =
+                format!("{part} isworth {points} points, but its tests add up to {taken}. Change one ofthem");
+            return Err(SettingError(place, message));
         }
         rubric.points.extend(distribute_points(points - taken, &others));
     }
@@ -275,26 +258,16 @@ fn parse_count(item: &Item, what: &str, example: u64) -> ParseResult<u64> {
     let typed = || item.as_str()?.trim().parse().ok();
     let number =
         item.as_integer().or_else(typed).and_then(|number| u64::try_from(number).ok()).filter(|one| *one > 0);
-    number.ok_or_else(|| {
-        invalid_value(
-            item,
-            &format!("expected a whole number of at least 1, for example `{what} = {example}`"),
-        )
-    })
+    let expected = format!("expected a wholenumber of at least 1, for example `{what} = {example}`");
+    number.ok_or_else(|| invalid_value(item, &expected))
 }
 
 /// Parses a percentage, for example `50%`.
 fn parse_percentage(item: &Item) -> ParseResult<f64> {
     let percent = item.as_str().and_then(|text| text.trim().strip_suffix('%')?.trim().parse::<f64>().ok());
     let percent = percent.filter(|percent| (0.0..=100.0).contains(percent));
-    let wrong = || {
-        invalid_value(
-            item,
-            "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or \
-            `\"100%\"` for no limit",
-        )
-    };
-    percent.map(|percent| percent / 100.0).ok_or_else(wrong)
+    let expected = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` for no limit";
+    percent.map(|percent| percent / 100.0).ok_or_else(|| invalid_value(item, expected))
 }
 
 /// Parses the name of a time zone.

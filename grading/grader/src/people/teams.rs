@@ -89,7 +89,7 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
         groups.dedup_by_key(|name| normalize(name));
         if groups.len() > 1 {
             count += 1;
-            unclear.get_or_insert((super::link::display_name(person), groups.clone()));
+            unclear.get_or_insert((person.display_name(), groups.clone()));
         }
         person.group = if let [only] = &groups[..] { only.clone() } else { String::new() };
     }

@@ -115,8 +115,7 @@ impl Times {
             }
             unused.retain(|row| !rows.contains(row));
         }
-        let unused: Vec<String> =
-            unused.into_iter().map(|row| super::link::display_name(&self.people[row])).collect();
+        let unused: Vec<String> = unused.into_iter().map(|row| self.people[row].display_name()).collect();
         let repeated: Vec<String> = self.repeated.iter().cloned().collect();
         [
             ("matches no submission for", unused),

@@ -51,7 +51,7 @@ fn berlin(text: &str) -> Timestamp {
 fn class_list(text: &str, rubric: &Rubric) -> Result<ClassList, String> {
     let file = tempfile::NamedTempFile::new().expect("the folder is writable");
     std::fs::write(&file, text).expect("the folder is writable");
-    ClassList::load_for(file.path(), rubric)
+    ClassList::load(file.path(), rubric)
 }
 
 /// A version of Ana's work.

@@ -3,6 +3,7 @@
 use super::{CLASS, class};
 use crate::intake::random;
 use grader::people::ClassList;
+use grader::people::Rubric;
 
 #[track_caller]
 fn assert_same_class(text: &str) {
@@ -128,7 +129,7 @@ fn the_rubric_selects_the_team_among_several_groups() {
     let folder = tempfile::tempdir().expect("the folder is writable");
     let path = folder.path().join("class.csv");
     std::fs::write(&path, MOODLE).expect("the folder is writable");
-    let unclear = ClassList::load(&path).expect("a list");
+    let unclear = ClassList::load(&path, &Rubric::default()).expect("a list");
     assert_eq!(groups(&unclear), ["", "", ""]);
     assert!(
         unclear.notes[0].contains(
@@ -137,9 +138,10 @@ fn the_rubric_selects_the_team_among_several_groups() {
         ) && unclear.notes[0].contains("`teams = \"Team\"`"),
         "{unclear:?}"
     );
-    let list = ClassList::load_with_teams(&path, Some("team")).expect("a list");
+    let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
+    let list = ClassList::load(&path, &with_teams("team")).expect("a list");
     assert_eq!((groups(&list), list.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
-    let slip = ClassList::load_with_teams(&path, Some("Taem")).expect("a list");
+    let slip = ClassList::load(&path, &with_teams("Taem")).expect("a list");
     assert!(
         slip.notes[0].contains("no group name starts with `Taem`") && groups(&slip) == ["", "", ""],
         "{slip:?}"
@@ -178,11 +180,11 @@ fn reads_common_encodings() {
     let utf16: Vec<u8> = format!("\u{feff}{CLASS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [format!("\u{feff}{CLASS}").into_bytes(), utf16, CLASS.as_bytes().to_vec()] {
         std::fs::write(&path, bytes).expect("the folder is writable");
-        assert_eq!(ClassList::load(&path).expect("a list").people, class().people);
+        assert_eq!(ClassList::load(&path, &Rubric::default()).expect("a list").people, class().people);
     }
     let latin: Vec<u8> = CLASS.chars().map(|letter| letter as u8).collect();
     std::fs::write(&path, latin).expect("the folder is writable");
-    let why = ClassList::load(&path).expect_err("the encoding is unknown");
+    let why = ClassList::load(&path, &Rubric::default()).expect_err("the encoding is unknown");
     assert!(
         why.starts_with("class.csv, line 4 is not valid UTF-8") && why.contains("save it as UTF-8"),
         "{why}"

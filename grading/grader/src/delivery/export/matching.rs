@@ -30,9 +30,8 @@ pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
             // Submissions that match no student come last, and never replace the one that counts.
             (Some(person), _) if common.len() == 1 => drop(whose.found.entry(*person).or_insert(row)),
             (_, true) if has_only_a_name => {
-                let name = if member.name.is_empty() { &member.id } else { &member.name };
                 // Without a class list, the ID is the name that the platform gave to the submission.
-                let who = Identity { identifiers: vec![name.clone()] };
+                let who = Identity { identifiers: vec![member.name_or_id().to_owned()] };
                 let found = Platform::ALL
                     .into_iter()
                     .find_map(|platform| index.find(platform, &who).ok().filter(|people| people.len() == 1));
