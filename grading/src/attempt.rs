@@ -9,6 +9,8 @@
 //! scenarios catch a bug.
 
 use crate::json_lines::{Finding, Observation, SkippedRuns};
+use crate::parallel;
+use indicatif::ProgressBar;
 use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
 use labs::targets::{Binary, Request, Seeds, Termination, Traces};
@@ -90,31 +92,20 @@ fn run_matching(
     let ends = Instant::now() + limits.total;
     let all = suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (&suite.binary, one)));
     let all: Vec<(&Binary, &Listed)> = all.filter(|(_, one)| wanted(one)).collect();
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let mut results = Vec::new();
-        loop {
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            let Some((binary, scenario)) = all.get(number) else { return Ok(results) };
-            let left = ends.saturating_duration_since(Instant::now());
-            let (finding, runs) = if left.is_zero() {
-                let sentence = format!("the runs took more than {} s in total", limits.total.as_secs());
-                (Some(aborted_finding(scenario, 1, Observation::NotJudged(sentence))), 0)
-            } else {
-                run_one(binary, scenario, seeds, limits.per_run.min(left))?
-            };
-            results.push((number, finding, runs));
+    let work = |_, (binary, scenario): &(&Binary, &Listed)| {
+        let left = ends.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            let sentence = format!("the runs took more than {} s in total", limits.total.as_secs());
+            return Ok((Some(aborted_finding(scenario, 1, Observation::NotJudged(sentence))), 0));
         }
+        run_one(binary, scenario, seeds, limits.per_run.min(left))
     };
-    let results: Result<Vec<_>, CliError> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..limits.parallelism.max(1)).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().map(|thread| thread.join().expect("running a program does not panic")).collect()
-    });
-    let mut results = results?.concat();
-    results.sort_by_key(|(number, ..)| *number);
-    let runs = results.iter().map(|(.., runs)| runs).sum();
-    let findings = results.into_iter().filter_map(|(_, finding, _)| finding).collect();
-    Ok(Attempt { findings, runs, skipped: None })
+    let mut attempt = Attempt::default();
+    parallel::for_each(limits.parallelism.max(1), &all, &ProgressBar::hidden(), work, |(finding, runs)| {
+        attempt.findings.extend(finding);
+        attempt.runs += runs;
+    })?;
+    Ok(attempt)
 }
 
 /// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout` limits each run.
@@ -171,15 +162,12 @@ pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Res
     let seeds = seeds.min(REFERENCE_SEEDS);
     for programs in programs.chunks(jobs.max(1)) {
         let limits = Limits::new(seeds, programs.len());
-        let attempts: Result<Vec<Attempt>, CliError> = std::thread::scope(|scope| {
-            let threads: Vec<_> =
-                programs.iter().map(|suites| scope.spawn(move || run(suites, seeds, limits))).collect();
-            threads
-                .into_iter()
-                .map(|thread| thread.join().expect("running a program does not panic"))
-                .collect()
-        });
-        if let Some(finding) = attempts?.iter().flat_map(|attempt| &attempt.findings).next() {
+        let work = |_, suites: &Vec<Suite>| run(suites, seeds, limits);
+        let mut findings = Vec::new();
+        parallel::for_each(programs.len(), programs, &ProgressBar::hidden(), work, |attempt| {
+            findings.extend(attempt.findings)
+        })?;
+        if let Some(finding) = findings.first() {
             let scenario = &finding.scenario;
             let seed = finding.seeds - 1;
             return Err(CliError::failed(format!(

@@ -36,6 +36,10 @@ impl Course {
     }
 }
 
+pub(crate) fn temporary_directory() -> Result<tempfile::TempDir, CliError> {
+    tempfile::tempdir().map_err(|why| CliError::failed(format!("cannot create a temporary directory: {why}")))
+}
+
 /// What to run, and how.
 #[derive(Debug)]
 pub struct BenchConfig<'a> {
@@ -136,7 +140,7 @@ impl<'a> TestBench<'a> {
                 command: command.clone(),
                 commit: commit.clone(),
                 seeds,
-                scenarios: names(suites),
+                scenarios: scenario_names(suites),
                 once: once.map(|one| one.name.clone()).collect(),
                 points: all.map(|one| (one.name.clone(), one.points)).collect(),
             }
@@ -152,7 +156,7 @@ fn keep_scenarios(suites: &mut [Suite], texts: &[String]) {
 }
 
 /// Returns the scenario names, in order.
-fn names(suites: &[Suite]) -> Vec<String> {
+pub(crate) fn scenario_names(suites: &[Suite]) -> Vec<String> {
     suites.iter().flat_map(|suite| &suite.scenarios).map(|one| one.name.clone()).collect()
 }
 

@@ -186,8 +186,7 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
             "`expect` conflicts with `equivalent`, because an equivalent mutant cannot be caught; remove one of them"
         }
         (Some(_), _, None) => {
-            "`equivalent` requires `explore`: specify the bounds within which the \
-            behaviour is the same"
+            "`equivalent` requires `explore`: specify the bounds within which the behaviour is the same"
         }
         (.., Some(_)) if mutant.package != DEFAULT_PACKAGE => {
             "`explore` is only supported for raft; remove it"

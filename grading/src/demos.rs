@@ -1,6 +1,7 @@
 //! `cargo kit demos`: records the demos that `cargo labs demo` shows. Each script is played twice: once with its mutant
 //! or in its unsafe mode, and once with the reference. `--check` compares the existing recordings instead.
 
+use crate::bench;
 use crate::bench::Course;
 use crate::cli::DemosArguments;
 use crate::corpus::{self, DEFAULT_PACKAGE};
@@ -23,12 +24,7 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     let all = corpus::mutants(&course.files)?;
     let mut tree = Tree::open(root, &course.files)?;
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;
-    let folder = tempfile::tempdir().map_err(|why| {
-        CliError::failed(format!(
-            "cannot create a temporary directory: \
-            {why}"
-        ))
-    })?;
+    let folder = bench::temporary_directory()?;
     let mut changed = Vec::new();
     for files in &STORIES {
         let script = root.join(DEMOS).join(format!("{}.script", files.name));

@@ -8,6 +8,7 @@
 
 use labs::error::CliError;
 use labs::files::Files;
+use labs::run::Suite;
 use labs::suggest;
 use mutants::tree::{BuildOutcome, Tree};
 use proc_macro2::{LexError, TokenStream, TokenTree};
@@ -51,9 +52,25 @@ pub fn build(
     tree.build_with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
 }
 
+/// Like [`build`], but fails if the mutant `id` does not compile.
+pub(crate) fn build_mutant(
+    tree: &mut Tree<'_>,
+    (id, package, edits): (&str, &str, &[Edit]),
+    name: &str,
+) -> Result<Vec<Suite>, CliError> {
+    match build(tree, edits, package, name)? {
+        BuildOutcome::Suites(suites) => Ok(suites),
+        BuildOutcome::CompileError(errors) => {
+            Err(CliError::failed(format!("{id} does not compile:\n{errors}")))
+        }
+    }
+}
+
 /// The sources that edits may change, with their items. A file is parsed once, when an edit first needs it.
 #[derive(Debug)]
-pub struct Sources<'a>(BTreeMap<&'a str, Source<'a>>);
+pub struct Sources<'a> {
+    by_path: BTreeMap<&'a str, Source<'a>>,
+}
 
 #[derive(Debug)]
 struct Source<'a> {
@@ -82,7 +99,7 @@ impl<'a> Sources<'a> {
             let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
             Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
         });
-        read.collect::<Result<_, String>>().map(Sources)
+        read.collect::<Result<_, String>>().map(|by_path| Sources { by_path })
     }
 
     /// Like the [`apply`] function, but uses the already parsed sources.
@@ -107,7 +124,7 @@ impl<'a> Sources<'a> {
         Edit { item, old, new }: &Edit,
         edited: &BTreeMap<String, String>,
     ) -> Result<(String, String), String> {
-        if let (Some((path, _)), true) = (self.0.get_key_value(item.as_str()), old.is_empty()) {
+        if let (Some((path, _)), true) = (self.by_path.get_key_value(item.as_str()), old.is_empty()) {
             return Ok(((*path).to_owned(), new.clone()));
         }
         let [old, new] = [old.trim(), new.trim()];
@@ -126,7 +143,7 @@ impl<'a> Sources<'a> {
         let mut homes = BTreeSet::new();
         let mut places = Vec::new();
         let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
-        for (path, source) in &self.0 {
+        for (path, source) in &self.by_path {
             let may_define = source.names.contains(name) && source.text.contains(owner);
             if !may_define && !edited.contains_key(*path) {
                 continue;
@@ -157,13 +174,8 @@ impl<'a> Sources<'a> {
 
     /// Returns the error message for an unknown item.
     fn unknown_item_message(&self, item: &str) -> String {
-        let names: BTreeSet<&String> = self
-            .0
-            .iter()
-            .filter_map(|(path, source)| source.items(path).ok())
-            .flatten()
-            .map(|(name, _)| name)
-            .collect();
+        let items = self.by_path.iter().filter_map(|(path, source)| source.items(path).ok()).flatten();
+        let names: BTreeSet<&String> = items.map(|(name, _)| name).collect();
         let near = suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
         let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
         format!("no function, type or constant has this name{hint}")

@@ -3,6 +3,7 @@
 //! For an equivalent mutant, exploration must observe the same behaviour as for the reference. The comparison is valid
 //! only if both searches covered every state.
 
+use crate::bench;
 use crate::bench::Course;
 use crate::cli::ExploreArguments;
 use crate::corpus::{self, DEFAULT_PACKAGE, Mutant};
@@ -92,12 +93,7 @@ fn explore(suites: &[Suite], mutant: &Mutant) -> Result<ExploredLine, CliError> 
     let binary = binary.ok_or_else(|| CliError::usage("no crate in this workspace can be explored"))?;
     let bounds = mutant.explore.as_deref().unwrap_or_default();
     let spinner = spinner(String::new());
-    let folder = tempfile::tempdir().map_err(|why| {
-        CliError::failed(format!(
-            "cannot create a temporary directory: \
-            {why}"
-        ))
-    })?;
+    let folder = bench::temporary_directory()?;
     let explored = binary.explore(bounds, mutant.equivalent.is_some(), Some(folder.path()), |line| {
         if let Line::Reached(reached) = line {
             let states = HumanCount(reached.states);

@@ -26,18 +26,11 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let changes = &Vec::from_iter(mutants.iter().map(Mutant::change));
-    let bench = TestBench::set_up(
-        &course,
-        BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs },
-    )?;
+    let config = BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs };
+    let bench = TestBench::set_up(&course, config)?;
     if !arguments.scenario.is_empty() {
         for mutant in mutants.iter_mut().filter(|mutant| mutant.equivalent.is_none()) {
-            let suites = &bench.reference[&mutant.package];
-            mutant.expect = suites
-                .iter()
-                .flat_map(|suite| &suite.scenarios)
-                .map(|scenario| scenario.name.clone())
-                .collect();
+            mutant.expect = bench::scenario_names(&bench.reference[&mutant.package]);
         }
     }
 

@@ -32,11 +32,10 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
         Some(file) => Summary::import(root, file)?,
         None => Summary::load(&course.files)?,
     };
+    let default_path = root.join(PAGE);
+    let path = arguments.out.as_deref().unwrap_or(&default_path);
     if arguments.check {
-        return check(
-            &render(&all, &generated, &course.files),
-            arguments.out.as_deref().unwrap_or(&root.join(PAGE)),
-        );
+        return check(&render(&all, &generated, &course.files), path);
     }
     for file in arguments.matrix.iter().chain(&arguments.variants) {
         results::import::lines(&course, file, &mut all)?;
@@ -50,17 +49,14 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
         results::save(root, &all)?;
     }
     let Some(package) = &arguments.package else {
-        return write(
-            &render(&all, &generated, &course.files),
-            arguments.out.as_deref().unwrap_or(&root.join(PAGE)),
-        );
+        return write(&render(&all, &generated, &course.files), path);
     };
     let results = all.get(package).ok_or_else(|| {
         let known: Vec<&str> = all.keys().map(String::as_str).collect();
         CliError::usage(format!("no results for `{package}`; packages with results: {}", known.join(" and ")))
     })?;
     if new {
-        write(&render(&all, &generated, &course.files), &root.join(PAGE))?;
+        write(&render(&all, &generated, &course.files), &default_path)?;
     }
     match &arguments.out {
         Some(place) => write(&section(package, results), place),
@@ -281,10 +277,9 @@ fn survivors(results: &Results) -> String {
     let before = out.len();
     for mutant in flatten_batches(&results.mutants) {
         let why = match (mutant.verdict, &mutant.equivalent) {
-            (MutantVerdict::Survived, Some(why)) => format!(
-                "No run can distinguish it from the reference. \
-                {why}"
-            ),
+            (MutantVerdict::Survived, Some(why)) => {
+                format!("No run can distinguish it from the reference. {why}")
+            }
             (MutantVerdict::Killed, Some(_)) => "**It is declared equivalent, but it is not.**".to_owned(),
             (MutantVerdict::Killed, None) if !mutant.unexpected => continue,
             (MutantVerdict::Killed, None) => {

@@ -124,12 +124,8 @@ fn find_failing_run<'a>(
     for suite in suites {
         for listed in suite.scenarios.iter().filter(|listed| listed.seeded) {
             let names = vec![listed.name.clone()];
-            let request = Request {
-                names,
-                seeds: Seeds::UntilFailure(arguments.seeds.get()),
-                jobs: 1,
-                traces: Traces::Never,
-            };
+            let seeds = Seeds::UntilFailure(arguments.seeds.get());
+            let request = Request { names, seeds, jobs: 1, traces: Traces::Never };
             let mut found = None;
             suite.binary.run_within(&request, Some(RUN_TIMEOUT), |line| {
                 let seen = line.cause.filter(|cause| {

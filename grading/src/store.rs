@@ -55,12 +55,7 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
     let reference = tree.build_reference(STORE_PACKAGE)?;
     let mut survivors = 0;
     for mutant in &mutants {
-        let suites = match edit::build(&mut tree, &mutant.edits, STORE_PACKAGE, "job-0")? {
-            BuildOutcome::Suites(suites) => suites,
-            BuildOutcome::CompileError(errors) => {
-                return Err(CliError::failed(format!("{} does not compile:\n{errors}", mutant.id)));
-            }
-        };
+        let suites = edit::build_mutant(&mut tree, (&mutant.id, STORE_PACKAGE, &mutant.edits), "job-0")?;
         let start = Instant::now();
         let finding = first_failure(&suites, Seeds::UntilFailure(arguments.seeds.get()))?;
         let seconds = start.elapsed().as_secs();

@@ -25,10 +25,8 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     let packages = corpus::packages(variants.iter().map(|variant| &variant.package));
     let jobs = bench::jobs(arguments.jobs, variants.len());
     let changes = &Vec::from_iter(variants.iter().map(Variant::change));
-    let bench = TestBench::set_up(
-        &course,
-        BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs },
-    )?;
+    let config = BenchConfig { packages, changes, scenarios: &arguments.scenario, seeds, jobs };
+    let bench = TestBench::set_up(&course, config)?;
 
     let json = arguments.format == Format::Json;
     let heads = bench.headers(&course, seeds);

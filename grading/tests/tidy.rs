@@ -14,44 +14,15 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace").to_owned()
 }
 
-/// Returns every project file with its path relative to the root: the files that git would commit or, outside a
-/// checkout, everything except build artifacts.
-fn files() -> Vec<(String, PathBuf)> {
-    let listed = Command::new("git")
-        .args(["ls-files", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root())
-        .output();
-    let mut names: Vec<String> = match listed {
-        Ok(output) if output.status.success() => {
-            String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
-        }
-        _ => walk(&root(), &root()),
-    };
-    names.sort();
-    let files = names.into_iter().map(|name| (name.clone(), root().join(name)));
-    let files: Vec<_> = files.filter(|(_, path)| path.is_file()).collect();
+/// Returns the text files that git would commit, with their paths relative to the root.
+fn text_files() -> Vec<(String, String)> {
+    let files = labs::files::read_workspace(&root()).expect("the workspace is readable");
     assert!(files.len() > 50, "the tidy test found almost no files");
-    files
-}
-
-fn walk(folder: &Path, root: &Path) -> Vec<String> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(folder).expect("the workspace is readable").flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            if !path.ends_with("target") && !path.ends_with(".git") {
-                names.extend(walk(&path, root));
-            }
-        } else if let Ok(name) = path.strip_prefix(root) {
-            names.push(name.to_string_lossy().replace('\\', "/"));
-        }
-    }
-    names
+    files.into_iter().filter_map(|(name, bytes)| Some((name, String::from_utf8(bytes).ok()?))).collect()
 }
 
 fn read_files(suffix: &str) -> Vec<(String, String)> {
-    let wanted = files().into_iter().filter(|(name, _)| name.ends_with(suffix));
-    wanted.map(|(name, path)| (name, fs::read_to_string(path).expect("sources are UTF-8"))).collect()
+    text_files().into_iter().filter(|(name, _)| name.ends_with(suffix)).collect()
 }
 
 /// Fails if there are any problems, and lists all of them.
@@ -85,8 +56,7 @@ fn sources_contain_no_leftovers_or_machine_names() {
         ["/wo", "rk/"],
     ];
     let mut complaints = Vec::new();
-    for (name, path) in files() {
-        let Ok(text) = fs::read_to_string(path) else { continue };
+    for (name, text) in text_files() {
         for (number, line) in text.lines().enumerate() {
             for word in banned.map(|parts| parts.concat()) {
                 if line.contains(&word) {
@@ -97,6 +67,9 @@ fn sources_contain_no_leftovers_or_machine_names() {
     }
     assert_no_problems(complaints);
 }
+
+const BANNED_IN_CORE: [&str; 9] =
+    ["tokio", "std::fs", "std::time", "rand::", "async ", "tracing", "std::net", "thread", "use labrpc"];
 
 #[test]
 fn core_and_simulated_code_are_deterministic() {
@@ -114,21 +87,7 @@ fn core_and_simulated_code_are_deterministic() {
     assert!(sources.iter().any(|(name, _)| name == "raft/src/core/election.rs"));
     for (name, text) in &sources {
         if name.starts_with("raft/src/core/") {
-            ban(
-                name,
-                text,
-                &[
-                    "tokio",
-                    "std::fs",
-                    "std::time",
-                    "rand::",
-                    "async ",
-                    "tracing",
-                    "std::net",
-                    "thread",
-                    "use labrpc",
-                ],
-            );
+            ban(name, text, &BANNED_IN_CORE);
         }
         if name.starts_with("raft/src/") || name.starts_with("labrpc/sim/src/") {
             ban(name, text, &["HashMap", "HashSet", "Instant::now", "SystemTime"]);
@@ -151,7 +110,50 @@ fn core_and_simulated_code_are_deterministic() {
     assert_no_problems(complaints);
 }
 
-/// The allowed dependencies between crates, not counting tests.
+/// Each crate, and the crates that it may depend on, not counting tests.
+const ALLOWED_DEPENDENCIES: &str = "
+raftlab-types:
+tracecheck-schema: raftlab-types
+tracecheck-judge: raftlab-types tracecheck-schema
+tracecheck: tracecheck-judge tracecheck-schema
+labrpc: raftlab-tokio tracecheck-schema
+labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
+labrpc-interpose:
+raftlab-tokio:
+raft: raftlab-types labrpc
+raft-wal: raft labrpc
+kvclient: raftlab-types labrpc raftlab-tokio
+kvserver: labrpc raft raftlab-tokio kvclient
+kv-store:
+kv-cluster: kv-store kvclient labrpc raftlab-tokio raftlab-types
+kv-load: kv-cluster kvclient labrpc raftlab-types
+kv-node: kv-http raftlab-tokio raftlab-types kv-cluster kv-store kvclient kvserver labrpc raft raft-wal
+kv-testing: kv-cluster kv-http kv-node kv-store kvclient labrpc raftlab-tokio raftlab-types testkit
+kv-simulation:
+kv-http: kv-cluster kv-store kvclient labrpc raftlab-types
+raftlab-operator: kv-cluster labrpc raftlab-types
+raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-schema
+raftlab-lesson: chaos raft raftlab-kvserver
+raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types
+adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
+protocol: labrpc raftlab-tokio
+protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck
+monitors: labrpc raftlab-types scenario tracecheck-judge
+raft-explore: labrpc raft raftlab-types scenario
+raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raftlab-types scenario tracecheck
+kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-wal scenario tracecheck
+scenario: raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
+labs: scenario tracecheck
+mutants: labs
+quiz: labs mutants scenario tracecheck
+chaos: kv-cluster kv-store kvclient labrpc raftlab-types tracecheck
+launch:
+testkit:
+starter: labs mutants scenario
+grader: labs mutants scenario starter tracecheck
+grading: labs scenario starter tracecheck mutants
+";
+
 #[test]
 fn crate_dependencies_follow_the_architecture() {
     let metadata = Command::new(env!("CARGO"))
@@ -170,120 +172,13 @@ fn crate_dependencies_follow_the_architecture() {
         members.len(),
         "`cargo test` runs the tests of all packages except `raftlab-operator`"
     );
-    let allowed = BTreeMap::from([
-        ("raftlab-types", vec![]),
-        ("tracecheck-schema", vec!["raftlab-types"]),
-        ("tracecheck-judge", vec!["raftlab-types", "tracecheck-schema"]),
-        ("tracecheck", vec!["tracecheck-judge", "tracecheck-schema"]),
-        ("labrpc", vec!["raftlab-tokio", "tracecheck-schema"]),
-        ("labrpc-sim", vec!["labrpc", "labrpc-interpose", "raftlab-tokio", "raftlab-types"]),
-        ("labrpc-interpose", vec![]),
-        ("raftlab-tokio", vec![]),
-        ("raft", vec!["raftlab-types", "labrpc"]),
-        ("raft-wal", vec!["raft", "labrpc"]),
-        ("kvclient", vec!["raftlab-types", "labrpc", "raftlab-tokio"]),
-        ("kvserver", vec!["labrpc", "raft", "raftlab-tokio", "kvclient"]),
-        ("kv-store", vec![]),
-        ("kv-cluster", vec!["kv-store", "kvclient", "labrpc", "raftlab-tokio", "raftlab-types"]),
-        ("kv-load", vec!["kv-cluster", "kvclient", "labrpc", "raftlab-types"]),
-        (
-            "kv-node",
-            vec![
-                "kv-http",
-                "raftlab-tokio",
-                "raftlab-types",
-                "kv-cluster",
-                "kv-store",
-                "kvclient",
-                "kvserver",
-                "labrpc",
-                "raft",
-                "raft-wal",
-            ],
-        ),
-        (
-            "kv-testing",
-            vec![
-                "kv-cluster",
-                "kv-http",
-                "kv-node",
-                "kv-store",
-                "kvclient",
-                "labrpc",
-                "raftlab-tokio",
-                "raftlab-types",
-                "testkit",
-            ],
-        ),
-        ("kv-simulation", vec![]),
-        ("kv-http", vec!["kv-cluster", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
-        ("raftlab-operator", vec!["kv-cluster", "labrpc", "raftlab-types"]),
-        (
-            "raftlab-kvserver",
-            vec!["kv-cluster", "kv-http", "kv-node", "labrpc", "raftlab-types", "tracecheck-schema"],
-        ),
-        ("raftlab-lesson", vec!["chaos", "raft", "raftlab-kvserver"]),
-        ("raftlab-kv", vec!["kv-cluster", "kv-load", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
-        ("adversary", vec!["labrpc", "labrpc-sim", "raftlab-types", "scenario", "tracecheck-judge"]),
-        ("protocol", vec!["labrpc", "raftlab-tokio"]),
-        ("protocol-sim", vec!["adversary", "labrpc", "labrpc-sim", "protocol", "scenario", "tracecheck"]),
-        ("monitors", vec!["labrpc", "raftlab-types", "scenario", "tracecheck-judge"]),
-        ("raft-explore", vec!["labrpc", "raft", "raftlab-types", "scenario"]),
-        (
-            "raft-labs",
-            vec![
-                "adversary",
-                "labrpc",
-                "labrpc-sim",
-                "monitors",
-                "raft",
-                "raft-explore",
-                "raftlab-types",
-                "scenario",
-                "tracecheck",
-            ],
-        ),
-        (
-            "kvserver-labs",
-            vec![
-                "adversary",
-                "kvclient",
-                "kvserver",
-                "labrpc",
-                "labrpc-sim",
-                "monitors",
-                "raft",
-                "raft-wal",
-                "scenario",
-                "tracecheck",
-            ],
-        ),
-        (
-            "scenario",
-            vec![
-                "raftlab-types",
-                "tracecheck",
-                "tracecheck-schema",
-                "labrpc",
-                "labrpc-interpose",
-                "labrpc-sim",
-            ],
-        ),
-        ("labs", vec!["scenario", "tracecheck"]),
-        ("mutants", vec!["labs"]),
-        ("quiz", vec!["labs", "mutants", "scenario", "tracecheck"]),
-        ("chaos", vec!["kv-cluster", "kv-store", "kvclient", "labrpc", "raftlab-types", "tracecheck"]),
-        ("launch", vec![]),
-        ("testkit", vec![]),
-        ("starter", vec!["labs", "mutants", "scenario"]),
-        ("grader", vec!["labs", "mutants", "scenario", "starter", "tracecheck"]),
-        ("grading", vec!["labs", "scenario", "starter", "tracecheck", "mutants"]),
-    ]);
+    let allowed = ALLOWED_DEPENDENCIES.lines().filter_map(|line| line.split_once(':'));
+    let allowed: BTreeMap<&str, Vec<&str>> =
+        allowed.map(|(name, list)| (name, list.split_whitespace().collect())).collect();
     assert_eq!(
         members,
         allowed.keys().copied().collect::<BTreeSet<_>>(),
-        "a crate was added or removed; \
-        update this list"
+        "a crate was added or removed; update this list"
     );
     let mut complaints = Vec::new();
     for package in packages {
@@ -378,10 +273,8 @@ fn lints_are_inherited_and_unsafe_code_is_confined() {
 
 #[test]
 fn documents_refer_to_existing_files_and_aliases() {
-    let config = fs::read_to_string(root().join(".cargo/config.toml")).expect(
-        "the file with the aliases \
-        exists",
-    );
+    let config =
+        fs::read_to_string(root().join(".cargo/config.toml")).expect("the file with the aliases exists");
     let mut complaints = Vec::new();
     // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
     for (name, text) in

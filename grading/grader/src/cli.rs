@@ -216,7 +216,7 @@ pub struct RerunArguments {
 }
 
 /// Arguments of `run`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct RunArguments {
     /// The folder with the submissions: one folder, archive or repository per student.
     #[arg(value_name = "CLASS")]

@@ -9,7 +9,7 @@ use jiff::tz::{Offset, TimeZone};
 use std::fmt;
 
 /// The months in English and German. The first three letters are enough.
-const MONTHS: [[&str; 2]; 12] = [
+pub(crate) const MONTHS: [[&str; 2]; 12] = [
     ["january", "januar"],
     ["february", "februar"],
     ["march", "marz"],

@@ -21,6 +21,7 @@ pub mod cli;
 pub mod commands;
 mod dates;
 pub mod delivery;
+mod disk;
 pub mod exam;
 pub mod grades;
 pub mod intake;

@@ -1,5 +1,8 @@
 //! Tests of stored results, differences between runs, pages, and the example class.
 
+use crate::support::{
+    adjust, lab2a, listed_test, load_grades, member, save_members, save_rubric, temp_dir, write_grades,
+};
 use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::commands::regrade::Regrade;
@@ -19,8 +22,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 fn test(name: &str, points: f64) -> Test {
-    let (name, part) = (name.to_owned(), name[..6].to_owned());
-    Test { name, part, points, sentence: String::new() }
+    Test { name: name.to_owned(), part: name[..6].to_owned(), points, sentence: String::new() }
 }
 
 /// Creates a student with a single part that has two tests.
@@ -46,8 +48,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
 }
 
 pub(crate) fn row(id: &str, statuses: [Status; 2], reason: &str) -> Row {
-    let member = Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };
-    Row { member, student: student(id, statuses, reason), ..Row::default() }
+    Row { member: member(id, id), student: student(id, statuses, reason), ..Row::default() }
 }
 
 #[test]
@@ -88,7 +89,7 @@ fn data_loss_halves_the_points_of_one_part() {
 #[test]
 fn ungraded_points_respect_the_ceiling() {
     let mut alice = failing_student([("lab2a", "E7"), ("lab2b", "E10"), ("lab2c", "E10")]);
-    let part = alice.parts.get_mut("lab2a").expect("lab2a was graded");
+    let part = lab2a(&mut alice);
     part.results[0].status = Status::NotGraded;
     alice.set_ceilings(None);
     let points = alice.points("lab2a");
@@ -99,7 +100,7 @@ fn ungraded_points_respect_the_ceiling() {
 fn the_diff_explains_data_loss_ceilings() {
     let before = row("alice", [Status::Passed; 2], "");
     let mut after = row("alice", [Status::Passed, Status::Failed], "a wrong vote");
-    after.student.parts.get_mut("lab2a").expect("lab2a was graded").results[1].loses_data = true;
+    lab2a(&mut after.student).results[1].loses_data = true;
     after.student.set_ceilings(None);
     let (text, falls) = diff::changes(&[before], &[after]);
     assert!(falls && text.contains("! alice: 12.5 → 6.25"), "{text}");
@@ -136,7 +137,7 @@ fn lower_grades_are_marked() {
 
 /// Creates a grades folder with these students.
 pub(crate) fn store(students: &[Student]) -> (tempfile::TempDir, Store) {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let store = Store::create(folder.path()).expect("the folder is writable");
     students.iter().for_each(|student| store.save(student).expect("the folder is writable"));
     (folder, store)
@@ -150,7 +151,7 @@ pub(crate) fn text(folder: &tempfile::TempDir, name: &str) -> String {
 fn student_text_is_escaped_on_pages_and_in_tables() {
     let evil = "<script>alert(1)</script>\u{1b}[2J & \"more\"";
     let (folder, store) = store(&[student("=cmd", [Status::Failed, Status::Passed], evil)]);
-    summary::write(&store).expect("the folder is writable");
+    write_grades(&store);
     let pages = [text(&folder, "class.html"), text(&folder, "reports/_cmd.html")];
     for page in &pages {
         assert!(!page.contains("<script") && !page.contains('\u{1b}'), "{page}");
@@ -168,15 +169,15 @@ fn secret_seeds_are_generated_once_and_published_later() {
     assert_eq!(first, seeds::SeedsByPart::secret(&kit, &store, 10).expect("the data is readable"));
     assert_ne!(first.for_part("lab2a").first, first.for_part("lab2b").first);
     let mut alice = student("alice", [Status::Failed, Status::Passed], "two leaders");
-    alice.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds = first.for_part("lab2a");
+    lab2a(&mut alice).terms.seeds = first.for_part("lab2a");
     store.save(&alice).expect("the folder is writable");
     let report = || {
-        summary::write(&store).expect("the folder is writable");
+        write_grades(&store);
         text(&folder, "reports/alice.html")
     };
     assert!(!report().contains("two leaders"));
     // The other parts have not been graded yet, so their seeds stay secret for a later run.
-    assert_eq!(seeds::publish(&store, |_| true).expect("the folder is writable"), ["lab2a"]);
+    assert_eq!(seeds::publish(&store, &[]).expect("the folder is writable"), ["lab2a"]);
     assert_eq!(seeds::published(&store).expect("the data is readable"), ["lab2a"]);
     assert!(report().contains("two leaders"));
 }
@@ -184,22 +185,10 @@ fn secret_seeds_are_generated_once_and_published_later() {
 #[test]
 fn applies_adjustments_and_lists_students_without_a_submission() {
     let (folder, store) = store(&[student("team-1", [Status::Passed, Status::Failed], "x")]);
-    let member = |id: &str, submission: Option<&str>| Member {
-        id: id.to_owned(),
-        submission: submission.map(str::to_owned),
-        ..Member::default()
-    };
-    let members = [member("alice", Some("team-1")), member("bob", Some("team-1")), member("carol", None)];
-    store.write_json(&folder.path().join("people.json"), &members).expect("the folder is writable");
-    let adjustment = Adjustment {
-        id: "bob".into(),
-        part: "lab2a".into(),
-        points: 1.5,
-        why: "a fine test".into(),
-        date: None,
-    };
-    Adjustments::append(folder.path(), adjustment).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
+    let carol = Member { id: "carol".to_owned(), ..Member::default() };
+    save_members(&store, &[member("alice", "team-1"), member("bob", "team-1"), carol]);
+    adjust(&store, "bob", "lab2a", 1.5, "a fine test");
+    let book = write_grades(&store);
     let points: Vec<f64> = book.rows.iter().map(|row| row.points("lab2").points).collect();
     assert_eq!(points, [10.0, 11.5, 0.0]);
     assert!(text(&folder, "reports/bob.html").contains("+1.5 points for lab2a: a fine test"));
@@ -236,7 +225,7 @@ fn ungraded_parts_keep_their_previous_submission() {
     bob.parts.extend(student("bob", [Status::Passed; 2], "").parts);
     store.save(&bob).expect("the folder is writable");
     note(&team, "lab2a");
-    let book = summary::write(&store).expect("the folder is writable");
+    let book = write_grades(&store);
     let points = book.rows.iter().map(|row| (row.points("lab1").points, row.points("lab2").points));
     assert_eq!(points.collect::<Vec<_>>(), [(12.5, 12.5), (10.0, 12.5)]);
     assert!(text(&folder, "reports/alice.html").contains("lab1: <b>12.5</b>"));
@@ -250,24 +239,15 @@ fn pages_omit_parts_that_are_not_published() {
     alice.parts.insert("lab2b".to_owned(), secret);
     let other = student("a_b", [Status::Failed; 2], "x");
     let (folder, store) = store(&[other]);
-    std::fs::write(
-        folder.path().join("adjustments.toml"),
-        "[[adjustment]]\nid = 'a/b'\npart = 'lab2b'\npoints = 3\nwhy = 'a talk'\n",
-    )
-    .expect("the folder is writable");
+    adjust(&store, "a/b", "lab2b", 3.0, "a talk");
     store.save(&Student { id: "alice".to_owned(), ..alice }).expect("the folder is writable");
-    let member = |id: &str, submission: &str| Member {
-        id: id.to_owned(),
-        submission: Some(submission.to_owned()),
-        late: BTreeMap::from([("lab2b".to_owned(), Some(1))]),
-        ..Member::default()
-    };
-    let members = [member("a/b", "alice"), member("a_b", "a_b")];
-    store.write_json(&folder.path().join("people.json"), &members).expect("the folder is writable");
+    let late_member =
+        |id, submission| Member { late: [("lab2b".to_owned(), Some(1))].into(), ..member(id, submission) };
+    save_members(&store, &[late_member("a/b", "alice"), late_member("a_b", "a_b")]);
     let rubric =
         Rubric { late: Some("10% a day".parse().expect("the late rule is valid")), ..Rubric::default() };
-    store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
+    save_rubric(&store, &rubric);
+    let book = write_grades(&store);
     assert_eq!(book.rows[0].points("lab2").points, 25.0 - 1.25 + 3.0);
     let page = text(&folder, "reports/a_b.html");
     assert!(
@@ -281,17 +261,12 @@ fn pages_omit_parts_that_are_not_published() {
 
 #[test]
 fn a_name_shared_with_a_group_submission_means_the_student() {
-    let (folder, store) = store(&[student("bob", [Status::Passed; 2], "")]);
-    let member =
-        |id: &str| Member { id: id.to_owned(), submission: Some("bob".to_owned()), ..Member::default() };
-    store
-        .write_json(&folder.path().join("people.json"), &["alice", "bob"].map(member))
-        .expect("the folder is writable");
+    let (_folder, store) = store(&[student("bob", [Status::Passed; 2], "")]);
+    save_members(&store, &[member("alice", "bob"), member("bob", "bob")]);
     let id = show::row(&store, "Bob").expect("bob is in the grades").member.id;
     assert_eq!(id, "bob");
-    let gift = Adjustment { id, part: "lab2a".into(), points: 5.0, why: "a talk".into(), date: None };
-    Adjustments::append(folder.path(), gift).expect("the folder is writable");
-    let rows = Gradebook::load(&store).expect("the data is readable").rows;
+    adjust(&store, &id, "lab2a", 5.0, "a talk");
+    let rows = load_grades(&store).rows;
     assert_eq!(rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [12.5, 17.5]);
 }
 
@@ -299,24 +274,16 @@ fn a_name_shared_with_a_group_submission_means_the_student() {
 fn later_runs_keep_the_tests_and_points_of_the_first_one() {
     let alice = student("alice", [Status::Passed, Status::Failed], "x");
     let mut bob = alice.clone();
-    let part = bob.parts.get_mut("lab2a").expect("lab2a was graded");
+    let part = lab2a(&mut bob);
     // A student was already graded with a newer kit.
     part.results.push(TestResult { test: "lab2a_99_newer".to_owned(), ..part.results[0].clone() });
-    let listed = |name: &str, part: &str, points| Listed {
-        name: name.to_owned(),
-        part: part.to_owned(),
-        sentence: String::new(),
-        source: String::new(),
-        points,
-        rules: Vec::new(),
-        seeded: true,
-    };
+
     let first: Vec<(String, u32)> =
         alice.parts["lab2a"].results.iter().map(|one| (one.test.clone(), one.worth as u32)).collect();
     let today = || {
         let mut tests: Vec<Listed> =
-            first.iter().map(|(name, points)| listed(name, "lab2a", points - 1)).collect();
-        tests.extend([listed("lab2a_99_newer", "lab2a", 2), listed("lab2b_01_new_part", "lab2b", 3)]);
+            first.iter().map(|(name, points)| listed_test(name, points - 1)).collect();
+        tests.extend([listed_test("lab2a_99_newer", 2), listed_test("lab2b_01_new_part", 3)]);
         tests
     };
     let mut tests = today();
@@ -336,29 +303,22 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
 
 #[test]
 fn a_run_protects_final_grades_and_remembers_released_solutions() {
-    let run = |more: &[&str]| {
-        let words = ["grade", "run", "class"].into_iter().chain(more.iter().copied());
-        let Command::Run(arguments) = Cli::parse_from(words).command else {
+    let last_released_part = |options: &[&str], graded: &[Student]| {
+        let Command::Run(arguments) = Cli::parse_from([&["grade", "run", "class"], options].concat()).command
+        else {
             panic!("expected the command `run`")
         };
-        arguments
+        class::last_released_part(&arguments, graded)
     };
     let mut alice = student("alice", [Status::Passed; 2], "");
-    let terms = &mut alice.parts.get_mut("lab2a").expect("lab2a was graded").terms;
+    let terms = &mut lab2a(&mut alice).terms;
     (terms.seeds.secret, terms.solved) = (true, Some("lab1".to_owned()));
     let graded = [alice];
-    let why = class::last_released_part(&run(&[]), &graded)
-        .expect_err("open seeds must not replace final grades")
-        .sentence;
+    let why =
+        last_released_part(&[], &graded).expect_err("open seeds must not replace final grades").sentence;
     assert!(why.contains("final grades for lab2a") && why.contains("Add --final"), "{why}");
-    assert_eq!(
-        class::last_released_part(&run(&["--part", "lab2b"]), &graded).expect("lab2b has no final grades"),
-        None
-    );
-    assert_eq!(
-        class::last_released_part(&run(&["--final"]), &graded).expect("a final run may continue").as_deref(),
-        Some("lab1")
-    );
+    assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(None));
+    assert_eq!(last_released_part(&["--final"], &graded), Ok(Some("lab1".to_owned())));
 }
 
 #[test]
@@ -370,7 +330,7 @@ fn regrading_uses_the_original_conditions() {
         let files = BTreeMap::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
         store.save_files(&files).expect("the folder is writable")
     });
-    alice.parts.get_mut("lab2a").expect("lab2a was graded").files = first;
+    lab2a(&mut alice).files = first;
     later.files = second;
     later.terms.solved = Some("lab2d".to_owned());
     let lost = "the archive ends too early";

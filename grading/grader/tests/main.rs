@@ -9,4 +9,5 @@ mod printing;
 mod regrade;
 mod selftest;
 mod staff;
+mod support;
 mod time_budget;

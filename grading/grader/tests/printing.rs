@@ -1,6 +1,7 @@
 //! Tests that text written by students cannot control the instructor's terminal.
 
 use crate::delivery::row;
+use crate::support::{lab2a, run_grade, save_members, temp_dir};
 use grader::grades::gradebook::Member;
 use grader::grades::record::Status;
 use grader::grades::store::Store;
@@ -10,21 +11,12 @@ use std::process::Command;
 /// Moves the cursor up and overwrites a line.
 const FORGED: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  25\u{202e}";
 
-/// Returns a command's output for a class in which a student tries to forge output lines.
-fn command_output(place: &Path, arguments: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
-    let output = command.args(arguments).current_dir(place).output().expect("the command starts");
-    let all = [output.stdout, output.stderr].concat();
-    assert!(!all.is_empty(), "{arguments:?} printed nothing");
-    String::from_utf8(all).expect("the output is UTF-8")
-}
-
 #[test]
 fn messages_and_names_cannot_control_the_terminal() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
     let mut mallory = row("mallory", FORGED, "", &[("lab2a", "lab2a_01", 5.0, Status::Failed)]);
-    let part = mallory.student.parts.get_mut("lab2a").expect("lab2a was graded");
+    let part = lab2a(&mut mallory.student);
     part.notes = vec![FORGED.to_owned()];
     part.results[0].reason = Some(format!("{FORGED}\n! nobody: 0 → 25"));
     part.results[0].report = Some(FORGED.to_owned());
@@ -33,9 +25,7 @@ fn messages_and_names_cannot_control_the_terminal() {
     let passed = row("mallory", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
     before.save(&passed.student).expect("the folder is writable");
     let other = Member { id: FORGED.to_owned(), name: FORGED.to_owned(), ..Member::default() };
-    store
-        .write_json(&store.path.join("people.json"), &[mallory.member, other])
-        .expect("the folder is writable");
+    save_members(&store, &[mallory.member, other]);
     for arguments in [
         &["show", "mallory"][..],
         &["show", FORGED],
@@ -45,7 +35,8 @@ fn messages_and_names_cannot_control_the_terminal() {
         &["export", "junit"],
         &["export", "gradescope", "mallory"],
     ] {
-        let text = command_output(folder.path(), arguments);
+        let (_, text) = run_grade(&folder, arguments);
+        assert!(!text.is_empty(), "{arguments:?} printed nothing");
         let steers = |letter: char| letter.is_control() && !"\n\t".contains(letter) || letter == '\u{202e}';
         assert!(!text.contains(steers), "{arguments:?}: {text:?}");
         // Text on a line by itself could be mistaken for another student's result.

@@ -1,6 +1,9 @@
 //! Tests of regrading a class during a term: changes are reported, and students see only their own data.
 
 use crate::grades::{row, store, student, text};
+use crate::support::{
+    adjust, lab2a, member, run_grade, save_members, save_rubric, temp_dir, write_file, write_grades,
+};
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
 use grader::people::{Adjustment, Adjustments, Rubric};
@@ -13,21 +16,15 @@ use std::process::Command;
 fn team() -> (tempfile::TempDir, grader::grades::store::Store) {
     let (folder, store) = store(&[student("zoe", [Status::Passed, Status::Failed], "x")]);
     let member = |id: &str, name: &str, email: &str| Member {
-        id: id.to_owned(),
         name: name.to_owned(),
         email: email.to_owned(),
         group: "Team 1".to_owned(),
-        submission: Some("zoe".to_owned()),
-        ..Member::default()
+        ..member(id, "zoe")
     };
     let members =
         [member("0042", "Zoe Quell", "zoe@example.org"), member("123456789012345678", "Milo Bright", "")];
-    store.write_json(&folder.path().join("people.json"), &members).expect("the folder is writable");
+    save_members(&store, &members);
     (folder, store)
-}
-
-fn adjustment(id: &str, points: f64, why: &str) -> Adjustment {
-    Adjustment { id: id.to_owned(), part: "lab2a".to_owned(), points, why: why.to_owned(), date: None }
 }
 
 #[test]
@@ -37,14 +34,14 @@ fn reports_changed_points_with_totals_and_reasons() {
         summary::load_previous(&store).expect("the data is readable").is_empty(),
         "no grades were written yet"
     );
-    summary::write(&store).expect("the folder is writable");
+    write_grades(&store);
     let before = summary::load_previous(&store).expect("the data is readable");
     let since = |book: &Gradebook| diff::changes_since(&before, &book.rows);
-    assert!(since(&summary::write(&store).expect("the folder is writable")).contains("No points changed"));
+    assert!(since(&write_grades(&store)).contains("No points changed"));
     // An instructor edits a file by hand, and students resubmit.
-    Adjustments::append(folder.path(), adjustment("0042", -1.5, "no talk")).expect("the folder is writable");
+    adjust(&store, "0042", "lab2a", -1.5, "no talk");
     store.save(&student("zoe", [Status::Passed; 2], "")).expect("the folder is writable");
-    let told = since(&summary::write(&store).expect("the folder is writable"));
+    let told = since(&write_grades(&store));
     assert!(told.contains("  0042 (Zoe Quell): 10 → 11\n"), "{told}");
     assert!(
         told.contains("lab2a_02_second: failed → passed") && told.contains("-1.5 for lab2a: no talk"),
@@ -55,8 +52,8 @@ fn reports_changed_points_with_totals_and_reasons() {
     let before = summary::load_previous(&store).expect("the data is readable");
     let points = BTreeMap::from([("lab2a_01_first".to_owned(), 4.0)]);
     let rubric = Rubric { points, ..Rubric::default() };
-    store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
-    let told = diff::changes_since(&before, &summary::write(&store).expect("the folder is writable").rows);
+    save_rubric(&store, &rubric);
+    let told = diff::changes_since(&before, &write_grades(&store).rows);
     assert!(told.contains("! 0042 (Zoe Quell): 11 → 5\n"), "{told}");
     assert!(told.contains("lab2a_01_first: now worth 4 points, previously 10"), "{told}");
 }
@@ -66,15 +63,15 @@ fn reports_changed_points_with_totals_and_reasons() {
 fn grades_of_an_earlier_version_can_be_compared() {
     let (folder, store) = store(&[student("ana", [Status::Passed, Status::Failed], "x")]);
     let people = r#"[{"id":"1001","name":"Ana Frost","submission":"ana","late":{"lab2a":3600}}]"#;
-    std::fs::write(folder.path().join("people.json"), people).expect("the folder is writable");
+    write_file(folder.path().join("people.json"), people);
     let grades = r#"{"format":1,"students":[{"id":"1001","name":"Ana Frost","submission":"ana","late":{"lab2a":3600},
         "points":{"lab2a":{"points":12.5,"open":0.0,"most":12.5},"total":{"points":12.5,"open":0.0,"most":12.5}},
         "adjustments":[],"parts":{"lab2a":{"terms":{"kit":"old","sandbox":"full","seeds":{"first":0,"count":10}},"files":"",
         "results":[{"test":"lab2a_01_first","worth":10.0,"status":"passed"},
         {"test":"lab2a_02_second","worth":2.5,"status":"passed"}]}}}]}"#;
-    std::fs::write(folder.path().join("grades.json"), grades).expect("the folder is writable");
+    write_file(folder.path().join("grades.json"), grades);
     let before = summary::load_previous(&store).expect("the data is readable");
-    let told = diff::changes_since(&before, &summary::write(&store).expect("the folder is writable").rows);
+    let told = diff::changes_since(&before, &write_grades(&store).rows);
     assert!(
         told.contains("! 1001 (Ana Frost): 12.5 → 10\n") && told.contains("the kit has changed"),
         "{told}"
@@ -85,11 +82,10 @@ fn grades_of_an_earlier_version_can_be_compared() {
 fn a_late_submission_without_a_penalty_is_not_a_change() {
     let (folder, store) = store(&[student("ana", [Status::Passed; 2], "")]);
     let late = BTreeMap::from([("lab2a".to_owned(), Some(3_600))]);
-    let ana = Member { id: "ana".to_owned(), submission: Some("ana".to_owned()), late, ..Member::default() };
-    store.write_json(&folder.path().join("people.json"), &[ana]).expect("the folder is writable");
+    save_members(&store, &[Member { late, ..member("ana", "ana") }]);
     let rubric = Rubric { late: Some("20% a day".parse().expect("a rule")), ..Rubric::default() };
-    store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
+    save_rubric(&store, &rubric);
+    let book = write_grades(&store);
     assert_eq!(book.rows[0].points("").points, 10.0);
     let before = summary::load_previous(&store).expect("the data is readable");
     assert!(diff::changes_since(&before, &book.rows).contains("No points changed"));
@@ -101,12 +97,10 @@ fn adjustments_are_visible_only_to_their_owner() {
     // Zoe's login is also the ID of the team's submission.
     assert_eq!(show::rows(&store, "zoe").expect("the student is in the grades").len(), 1);
     assert_eq!(show::rows(&store, "team 1").expect("the group is in the grades").len(), 2);
-    Adjustments::append(folder.path(), adjustment("zoe", -2.0, "missed the talk"))
-        .expect("the folder is writable");
-    Adjustments::append(folder.path(), adjustment("nobody", -2.0, "a slip")).expect("the folder is writable");
-    let other = Adjustment { part: "lab22a".to_owned(), ..adjustment("0042", 3.0, "another slip") };
-    Adjustments::append(folder.path(), other).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
+    adjust(&store, "zoe", "lab2a", -2.0, "missed the talk");
+    adjust(&store, "nobody", "lab2a", -2.0, "a slip");
+    adjust(&store, "0042", "lab22a", 3.0, "another slip");
+    let book = write_grades(&store);
     assert_eq!(book.rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [8.0, 10.0]);
     assert_eq!(book.unmatched.iter().map(|one| one.id.as_str()).collect::<Vec<_>>(), ["nobody", "0042"]);
     assert!(text(&folder, "reports/0042.html").contains("missed the talk"));
@@ -114,15 +108,11 @@ fn adjustments_are_visible_only_to_their_owner() {
     // Canvas shows one page to the whole group, whereas Moodle shows each member a separate page.
     let grade = |class: &str, names: &[&str]| {
         for name in names {
-            std::fs::create_dir_all(folder.path().join(class).join(name)).expect("the folder is writable");
-            std::fs::write(folder.path().join(class).join(name).join("election.rs"), "fn f() {}")
-                .expect("room");
+            write_file(folder.path().join(class).join(name).join("election.rs"), "fn f() {}");
         }
-        let place = folder.path().to_string_lossy().into_owned();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
-        command.args(["pages", class, "--grades", place.as_str()]).current_dir(folder.path());
-        let output = command.output().expect("the command starts");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let (code, output) =
+            run_grade(&folder, &["pages", class, "--grades", &folder.path().to_string_lossy()]);
+        assert_eq!(code, Some(0), "{output}");
         let file = std::fs::File::open(folder.path().join("pages.zip")).expect("the file exists");
         let mut archive = zip::ZipArchive::new(file).expect("the file is a zip archive");
         let mut pages: Vec<(String, String)> = Vec::new();
@@ -148,7 +138,7 @@ fn adjustments_are_visible_only_to_their_owner() {
 #[test]
 fn spreadsheets_read_the_table_unchanged() {
     let (folder, store) = team();
-    summary::write(&store).expect("the folder is writable");
+    write_grades(&store);
     let table = text(&folder, "grades.csv");
     assert!(table.starts_with("\u{feff}id,name,email,group,lab2,total"), "{table}");
     assert!(
@@ -163,11 +153,11 @@ fn spreadsheets_read_the_table_unchanged() {
     let mut ana = row("ana", [Status::Failed, Status::Passed], "x");
     ana.member.group = "1-12".to_owned();
     ana.member.section = "Mar 2".to_owned();
-    store.write_json(&folder.path().join("people.json"), &[ana.member]).expect("the folder is writable");
+    save_members(&store, &[ana.member]);
     store.save(&ana.student).expect("the folder is writable");
     let rubric = Rubric { semicolons: true, ..Rubric::default() };
-    store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
-    summary::write(&store).expect("the folder is writable");
+    save_rubric(&store, &rubric);
+    write_grades(&store);
     let table = text(&folder, "grades.csv");
     assert!(table.contains("\nana;\"=\"\"Mar 2\"\"\";\"=\"\"1-12\"\"\";2,5;2,5;0;"), "{table}");
 }
@@ -189,17 +179,15 @@ fn late_days_are_spent_over_the_whole_term() {
         ("lab2b", "2026-11-01T22:00:00Z"),
     ];
     let member = Member {
-        id: "ana".to_owned(),
-        submission: Some("ana".to_owned()),
         late: late.map(|(part, by)| (part.to_owned(), Some(by))).into(),
         due: due.map(|(part, time)| (part.to_owned(), time.parse().expect("a time"))).into(),
-        ..Member::default()
+        ..member("ana", "ana")
     };
-    store.write_json(&folder.path().join("people.json"), &[member]).expect("the folder is writable");
+    save_members(&store, &[member]);
     let rule = Some("10% a day".parse().expect("a rule"));
     let rubric = Rubric { late: rule, late_days: Some(4), ..Rubric::default() };
-    store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
+    save_rubric(&store, &rubric);
+    let book = write_grades(&store);
     let row = &book.rows[0];
     let account = row.late_days.as_ref().expect("the course has late days");
     assert_eq!(
@@ -211,14 +199,6 @@ fn late_days_are_spent_over_the_whole_term() {
     assert!(text(&folder, "reports/ana.html").contains("0 of 4 late days remain"));
     let table = text(&folder, "grades.csv");
     assert!(table.contains("not graded,late days left,note") && table.contains(",47.5,0,0,"), "{table}");
-}
-
-/// Runs `cargo grade run --dry-run` in the course tree. Returns the exit code and the output.
-fn dry_run(class: &Path, more: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
-    command.args(["run", "--dry-run"]).arg(class).args(more).current_dir(env!("CARGO_MANIFEST_DIR"));
-    let output = command.output().expect("the command starts");
-    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
 /// A dry run reads the list of tests from the handouts, whereas a real run gets it from the test programs.
@@ -234,15 +214,15 @@ fn the_handouts_list_every_test() {
 
 #[test]
 fn dry_run_reports_the_errors_of_a_real_run() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let class = folder.path().join("class");
     let out = folder.path().join("grades");
-    std::fs::create_dir_all(class.join("zoe")).expect("the folder is writable");
-    std::fs::write(class.join("zoe/election.rs"), "// An election.\n").expect("the folder is writable");
-    std::fs::write(class.join("CLASS.Csv"), "id,name,group\nzoe,Zoe Quell,1\nmilo,Milo,1\n")
-        .expect("the folder is writable");
-    let out_text = out.to_string_lossy().into_owned();
-    let run = |more: &[&str]| dry_run(&class, &[&["--out", out_text.as_str()], more].concat());
+
+    write_file(class.join("zoe/election.rs"), "// An election.\n");
+    write_file(class.join("CLASS.Csv"), "id,name,group\nzoe,Zoe Quell,1\nmilo,Milo,1\n");
+    let [class_path, out_path] = [&class, &out].map(|path| path.to_string_lossy());
+    let arguments = ["run", "--dry-run", &class_path, "--out", &out_path];
+    let run = |more: &[&str]| run_grade(env!("CARGO_MANIFEST_DIR"), &[&arguments, more].concat());
     let (code, said) = run(&[]);
     assert!(code == Some(0) && said.contains("milo  Milo      zoe  (zoe)"), "{said}");
     assert!(!out.exists(), "a dry run must not write anything");
@@ -253,8 +233,7 @@ fn dry_run_reports_the_errors_of_a_real_run() {
     refused(&["--part", "lab9"], "lab9");
     refused(&["--final", "--shard", "1/2"], "all machines need the same secret seeds");
     refused(&["--final", "--seeds", "missing.json"], "cannot read missing.json");
-    let rubric =
-        |text: &str| std::fs::write(class.join("Rubric.TOML"), text).expect("the folder is writable");
+    let rubric = |text: &str| write_file(class.join("Rubric.TOML"), text);
     rubric("[points]\nlab2a_01_first_lader = 3\n");
     refused(
         &[],
@@ -270,13 +249,12 @@ fn dry_run_reports_the_errors_of_a_real_run() {
         "{said}"
     );
     let mut zoe = student("zoe", [Status::Passed; 2], "");
-    zoe.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds.secret = true;
+    lab2a(&mut zoe).terms.seeds.secret = true;
     let store = grader::grades::store::Store::create(&out).expect("the folder is writable");
     store.save(&zoe).expect("the folder is writable");
     refused(&[], "final grades for lab2a");
-    std::fs::write(out.join("Adjustments.TOML"), "[[adjustment]]\nid = 1\npionts = 2\n")
-        .expect("the folder is writable");
+    write_file(out.join("Adjustments.TOML"), "[[adjustment]]\nid = 1\npionts = 2\n");
     refused(&["--final"], "unknown field `pionts`");
-    std::fs::write(class.join("class.csv"), "id\nzoe\n").expect("the folder is writable");
+    write_file(class.join("class.csv"), "id\nzoe\n");
     refused(&["--final"], "class.csv is ambiguous");
 }

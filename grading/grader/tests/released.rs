@@ -1,5 +1,6 @@
 //! A class that was graded with a release is regraded with the same tests and points, under today's names.
 
+use crate::support::listed_test;
 use grader::grades::record::Student;
 use grader::people::Rubric;
 use grader::runner::original_tests::OriginalTests;
@@ -15,18 +16,7 @@ fn tests(part: &str, chapter: &str) -> Vec<Listed> {
     let test = |line: &str| {
         let (name, rest) =
             line.strip_prefix("| `")?.split_once("` | ").filter(|(name, _)| name.starts_with(part))?;
-        let name = name.to_owned();
-        let part = part.to_owned();
-        let points = rest.split_once(" |")?.0.parse().ok()?;
-        Some(Listed {
-            name,
-            part,
-            points,
-            sentence: String::new(),
-            source: String::new(),
-            rules: Vec::new(),
-            seeded: true,
-        })
+        Some(listed_test(name, rest.split_once(" |")?.0.parse().ok()?))
     };
     chapter.lines().filter_map(test).collect()
 }

@@ -1,5 +1,6 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
 
+use crate::support::{temp_dir, write_file};
 use grader::runner::submission::start_judge;
 use grader::runner::toolchain::Toolchain;
 use grader::runner::workshop::{Product, Workshop};
@@ -23,36 +24,29 @@ fn sandboxes() -> [Sandbox; 2] {
     })
 }
 
+/// Returns the job for a student's program, which starts in its writable folder if it has one.
+fn job<'a>(program: &'a (impl AsRef<Path> + ?Sized), writable: &'a [PathBuf], limits: Limits) -> Job<'a> {
+    let directory = writable.first().map_or(Path::new("/"), PathBuf::as_path);
+    Job { program: program.as_ref(), directory, readable: &[], writable, limits, purpose: Purpose::Run }
+}
+
 /// Returns the command for the test program, with its own folder.
-fn attempt(sandbox: &Sandbox, own: &[PathBuf], limits: Limits, arguments: &[&str]) -> Command {
-    let directory = own.first().map_or(Path::new("/"), PathBuf::as_path);
-    let work = Job {
-        program: GRADE.as_ref(),
-        directory,
-        readable: &[],
-        writable: own,
-        limits,
-        purpose: Purpose::Run,
-    };
-    let mut command = sandbox.command(&work);
+fn attempt(sandbox: &Sandbox, own: &[PathBuf], arguments: &[&str]) -> Command {
+    let mut command = sandbox.command(&job(GRADE, own, Limits::RUN));
     command.args(["inside", "try"]).args(arguments);
     command
 }
 
 fn folder() -> (tempfile::TempDir, Vec<PathBuf>) {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let path = folder.path().to_owned();
     (folder, vec![path])
 }
 
 pub(crate) fn every_protection_works() {
     for sandbox in sandboxes() {
-        let fallen: Vec<_> = examine(&sandbox)
-            .expect("the attempts can be prepared")
-            .into_iter()
-            .filter(|one| !one.works)
-            .collect();
-        assert!(fallen.is_empty(), "{}: {fallen:#?}", sandbox.level());
+        let findings = examine(&sandbox).expect("the attempts can be prepared");
+        assert!(findings.iter().all(|one| one.works), "{}: {findings:#?}", sandbox.level());
     }
 }
 
@@ -82,8 +76,7 @@ pub(crate) fn every_protection_works_without_landlock() {
         for name in ["lib", "dev"] {
             std::os::unix::fs::symlink(&outside[0], own[0].join(name)).expect("the folder is writable");
         }
-        let status =
-            attempt(&sandbox, &own, Limits::RUN, &["write", "file"]).status().expect("the command starts");
+        let status = attempt(&sandbox, &own, &["write", "file"]).status().expect("the command starts");
         assert!(status.success() && own[0].join("file").exists());
         assert_eq!(std::fs::read_dir(&outside[0]).expect("the folder exists").count(), 0);
     };
@@ -104,7 +97,7 @@ pub(crate) fn the_x32_interface_is_blocked() {
     let (_kept, own) = folder();
     let source = own[0].join("call.rs");
     let program = own[0].join("call");
-    std::fs::write(&source, PROGRAM).expect("the folder is writable");
+    write_file(&source, PROGRAM);
     let rustc = Command::new("rustc")
         .args([&source, Path::new("-o"), &program])
         .status()
@@ -113,14 +106,7 @@ pub(crate) fn the_x32_interface_is_blocked() {
     for sandbox in sandboxes() {
         // `getpid`, `kill`, and the x32-specific number for `ptrace`.
         for call in ["39", "62", "521"] {
-            let work = Job {
-                program: &program,
-                directory: &own[0],
-                readable: &[],
-                writable: &own,
-                limits: Limits::RUN,
-                purpose: Purpose::Run,
-            };
+            let work = job(&program, &own, Limits::RUN);
             let ended = sandbox.command(&work).arg(call).status().expect("the command starts");
             assert_eq!(ended.code(), Some(1), "{}: {call} is not EPERM", sandbox.level());
         }
@@ -146,16 +132,12 @@ pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
     for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let place = own[0].join("place");
-        let settings = own[0].join(".cargo");
+
         let tree = place.join("tree");
-        for folder in [&tree, &settings] {
-            std::fs::create_dir_all(folder).expect("the folder is writable");
-        }
-        std::fs::write(settings.join("config.toml"), "[alias]\nb = 'build'\n")
-            .expect("the folder is writable");
+        write_file(own[0].join(".cargo/config.toml"), "[alias]\nb = 'build'\n");
         let manifest = "[package]\nname = 'a'\nedition = '2024'\n[lib]\npath = 'lib.rs'\n";
-        std::fs::write(tree.join("Cargo.toml"), manifest).expect("the folder is writable");
-        std::fs::write(tree.join("lib.rs"), "").expect("the folder is writable");
+        write_file(tree.join("Cargo.toml"), manifest);
+        write_file(tree.join("lib.rs"), "");
         let toolchain = Toolchain::find(&own[0]).expect("a Rust toolchain is installed");
         let mut cargo = toolchain.cargo(&sandbox, &tree, &place, Duration::from_secs(60));
         let output =
@@ -188,7 +170,7 @@ pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
     for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let socket = own[0].join("socket");
-        let mut server = attempt(&sandbox, &own, Limits::RUN, &["serve", socket.to_str().expect("UTF-8")]);
+        let mut server = attempt(&sandbox, &own, &["serve", socket.to_str().expect("UTF-8")]);
         let mut server = server.spawn().expect("the command starts");
         for _ in 0..3 {
             let mut said = String::new();
@@ -209,8 +191,7 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
         let early = own[0].join("early");
         let late = own[0].join("late");
         let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
-        let mut command =
-            attempt(&sandbox, &own, Limits::RUN, &["leave-and-wait", &texts[0], "600", &texts[1]]);
+        let mut command = attempt(&sandbox, &own, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
         wait_until("the program has started", || early.exists());
         watcher.kill().expect("the process is running");
@@ -224,7 +205,7 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
 /// killed.
 pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
     for sandbox in sandboxes() {
-        let command = attempt(&sandbox, &[], Limits::RUN, &["wait", "60000"]);
+        let command = attempt(&sandbox, &[], &["wait", "60000"]);
         let mut orphan = Command::new("/bin/sh");
         orphan.args(["-c", "\"$@\"; exit $?", "sh"]).arg(command.get_program()).args(command.get_args());
         let status = orphan.env_clear().status().expect("a shell is installed");
@@ -235,14 +216,7 @@ pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
 pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let end = |script: &str| {
-        let work = Job {
-            program: "/bin/sh".as_ref(),
-            directory: "/".as_ref(),
-            readable: &[],
-            writable: &[],
-            limits: Limits { time: Duration::from_millis(200), ..Limits::RUN },
-            purpose: Purpose::Run,
-        };
+        let work = job("/bin/sh", &[], Limits { time: Duration::from_millis(200), ..Limits::RUN });
         let output = sandbox.command(&work).args(["-c", script]).output().expect("a shell is installed");
         (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
     };
@@ -254,14 +228,7 @@ pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
 
 pub(crate) fn a_missing_program_is_reported_as_not_started() {
     for sandbox in sandboxes() {
-        let work = Job {
-            program: "/bin/nobody-has-this".as_ref(),
-            directory: "/".as_ref(),
-            readable: &[],
-            writable: &[],
-            limits: Limits::RUN,
-            purpose: Purpose::Run,
-        };
+        let work = job("/bin/nobody-has-this", &[], Limits::RUN);
         let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
         assert_eq!(Outcome::from_status(output.status), Outcome::NotStarted);
         assert!(String::from_utf8_lossy(&output.stderr).contains("nobody-has-this"));
@@ -276,14 +243,7 @@ pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700))
         .expect("the test owns the file");
     for sandbox in sandboxes() {
-        let work = Job {
-            program: &program,
-            directory: "/".as_ref(),
-            readable: &[],
-            writable: &[],
-            limits: Limits::RUN,
-            purpose: Purpose::Run,
-        };
+        let work = job(&program, &[], Limits::RUN);
         let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
         let ended = Outcome::from_status(output.status);
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -301,11 +261,11 @@ pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
     let sysroot = PathBuf::from(said(Command::new("rustc").args(["--print", "sysroot"])));
     let (_other, outside) = folder();
     let secret = outside[0].join("secret");
-    std::fs::write(&secret, "the hidden tests").expect("the folder is writable");
+    write_file(&secret, "the hidden tests");
     for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let compile = |code: &str| {
-            std::fs::write(own[0].join("main.rs"), code).expect("the folder is writable");
+            write_file(own[0].join("main.rs"), code);
             let work = Job {
                 program: &sysroot.join("bin/rustc"),
                 directory: &own[0],

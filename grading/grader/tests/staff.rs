@@ -1,12 +1,21 @@
 //! Tests of staff decisions and of messages to staff.
 
 use crate::grades::{kit, row, store, student, text};
+use crate::support::{lab2a, load_grades, member, save_members, temp_dir, write_file, write_grades};
 use clap::Parser;
+use grader::cli::SettleArguments;
 use grader::cli::{Cli, Command};
+use grader::commands::{diff, settle};
 use grader::grades::decisions::{Decisions, Verdict};
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::Status;
+use grader::people::Rubric;
 use grader::{commands::show, grades::summary};
+
+/// Parses a command that works on the grades in this folder.
+fn parse_command(folder: &tempfile::TempDir, words: &[&str]) -> Command {
+    Cli::parse_from([&["grade"], words, &["--grades", &folder.path().to_string_lossy()]].concat()).command
+}
 
 #[test]
 fn commands_find_students_by_name_and_whole_groups() {
@@ -24,12 +33,10 @@ fn commands_find_students_by_name_and_whole_groups() {
         member("10023", "Sample, Ana", ""),
         member("10024", "Sample, Ana", ""),
     ];
-    store.write_json(&folder.path().join("people.json"), &members).expect("the folder is writable");
+    save_members(&store, &members);
     let found = |name: &str| {
-        let rows = show::rows(&store, name)?;
-        Ok::<_, labs::error::CliError>(
-            rows.into_iter().map(|row| row.member.id).collect::<Vec<_>>().join(" "),
-        )
+        show::rows(&store, name)
+            .map(|rows| Vec::from_iter(rows.into_iter().map(|row| row.member.id)).join(" "))
     };
     for (name, ids) in [
         ("10022", "10022"),
@@ -52,14 +59,13 @@ fn commands_find_students_by_name_and_whole_groups() {
             )
         );
     }
-    let words = ["grade", "adjust", "Team Rocket", "lab2", "+5", "--why", "a talk", "--grades"];
-    let place = folder.path().to_string_lossy().into_owned();
-    let Command::Adjust(arguments) = Cli::parse_from(words.into_iter().chain([place.as_str()])).command
+    let Command::Adjust(arguments) =
+        parse_command(&folder, &["adjust", "Team Rocket", "lab2", "+5", "--why", "a talk"])
     else {
         panic!("expected the command `adjust`")
     };
     grader::commands::adjust::main(&arguments).expect("the folder is writable");
-    let rows = Gradebook::load(&store).expect("the data is readable").rows;
+    let rows = load_grades(&store).rows;
     assert_eq!(rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [17.5, 17.5, 0.0, 0.0]);
 }
 
@@ -70,7 +76,7 @@ fn the_table_shows_no_number_for_ungraded_parts() {
     let half = student("bob", [Status::NotGraded, Status::Passed], "held");
     let failed = student("carol", [Status::Failed; 2], "wrong");
     let (folder, store) = store(&[open, half, failed]);
-    summary::write(&store).expect("the folder is writable");
+    write_grades(&store);
     let table = text(&folder, "grades.csv");
     assert_eq!(
         table,
@@ -80,17 +86,15 @@ fn the_table_shows_no_number_for_ungraded_parts() {
 
 #[test]
 fn dry_run_lists_submissions_by_student() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let place = folder.path();
-    std::fs::write(place.join("rossigiulia_LATE_10016_500018_election.rs"), "// An election.\n")
-        .expect("written");
-    std::fs::write(place.join("pranksterjoe_10020_500040_raft.zip"), "no archive").expect("written");
-    std::fs::write(place.join("class.csv"), "id,name\n10016,Giulia Rossi\n10020,Joe\n10030,Li Zhou\n")
-        .expect("written");
+    write_file(place.join("rossigiulia_LATE_10016_500018_election.rs"), "// An election.\n");
+    write_file(place.join("pranksterjoe_10020_500040_raft.zip"), "no archive");
+    write_file(place.join("class.csv"), "id,name\n10016,Giulia Rossi\n10020,Joe\n10030,Li Zhou\n");
     let found = grader::intake::find(place).expect("a class");
-    let list = grader::people::ClassList::load(&place.join("class.csv")).expect("a list");
+    let list = grader::people::ClassList::load(&place.join("class.csv"), &Rubric::default()).expect("a list");
     let linked = grader::people::link(Some(&list), &found.submissions);
-    let table = grader::commands::dry_run::table(&found, &linked, &kit().list);
+    let table = grader::commands::dry_run::table(&found, &linked, &kit().list, &Rubric::default(), &[]);
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(
         lines[0],
@@ -117,24 +121,20 @@ fn reports_late_submissions_without_a_penalty() {
     assert!(note.contains("`late = \"10% a day\"` has no effect for alice."), "{note}");
 }
 
-/// Records a decision about a submission.
-fn settle(folder: &tempfile::TempDir, words: &[&str]) -> Result<(), String> {
-    let place = folder.path().to_string_lossy().into_owned();
-    let words =
-        ["grade", "settle"].into_iter().chain(words.iter().copied()).chain(["--grades", place.as_str()]);
-    let Command::Settle(arguments) = Cli::parse_from(words).command else {
+fn settle_arguments(folder: &tempfile::TempDir, words: &[&str]) -> SettleArguments {
+    let Command::Settle(arguments) = parse_command(folder, &[&["settle"], words].concat()) else {
         panic!("expected the command `settle`")
     };
-    grader::commands::settle::main(&arguments).map(drop).map_err(|why| why.sentence)
+    arguments
 }
 
 #[test]
 fn held_submissions_are_not_zero_before_a_decision() {
     let held = "`raft.zip` is damaged or incomplete. Submit it again.";
     let mut broken = student("bob", [Status::NotGraded; 2], held);
-    broken.parts.get_mut("lab2a").expect("lab2a was graded").notes = vec![held.to_owned()];
+    lab2a(&mut broken).notes = vec![held.to_owned()];
     let (folder, store) = store(&[student("alice", [Status::Passed; 2], ""), broken.clone()]);
-    summary::write(&store).expect("the folder is writable");
+    write_grades(&store);
     let page = text(&folder, "reports/bob.html");
     assert!(
         page.contains("not graded yet (out of 12.5)") && !page.contains(">0<") && !page.contains(" 0 of"),
@@ -143,25 +143,20 @@ fn held_submissions_are_not_zero_before_a_decision() {
     let class = text(&folder, "class.html");
     assert!(class.contains("lab2: median 12.5") && class.contains("1 not fully graded"), "{class}");
     let before = summary::load_previous(&store).expect("the data is readable");
-    settle(&folder, &["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
-    let told = grader::commands::diff::changes_since(
-        &before,
-        &Gradebook::load(&store).expect("the data is readable").rows,
-    );
+    let settle = |words: &[&str]| settle::main(&settle_arguments(&folder, words));
+    settle(&["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
+    let told = diff::changes_since(&before, &load_grades(&store).rows);
     assert!(told.contains("  bob: ? → 0\n"), "{told}");
-    let points = || Gradebook::load(&store).expect("the data is readable").rows[1].points("lab2");
+    let points = || load_grades(&store).rows[1].points("lab2");
     assert_eq!((points().points, points().open), (0.0, 0.0));
     assert!(text(&folder, "reports/bob.html").contains("no points: nothing is in it"));
     assert!(!text(&folder, "class.html").contains("not fully graded"));
-    assert!(
-        settle(&folder, &["alice", "zero"])
-            .expect_err("alice has no open results")
-            .contains("alice has no results awaiting a decision")
-    );
+    let error = settle(&["alice", "zero"]).expect_err("alice has no open results");
+    assert!(error.sentence.contains("alice has no results awaiting a decision"), "{error}");
     // The decision still applies after another run with the same files. Different files need a new review.
     store.save(&broken).expect("the folder is writable");
     assert_eq!(points().open, 0.0);
-    broken.parts.get_mut("lab2a").expect("lab2a was graded").files = "others".to_owned();
+    lab2a(&mut broken).files = "others".to_owned();
     store.save(&broken).expect("the folder is writable");
     assert_eq!(points().open, 12.5);
 }
@@ -172,18 +167,9 @@ fn approved_submissions_are_graded() {
     let held = "held for review: raft/src/core/election.rs:3: `unsafe`";
     let alice = student("alice", [Status::NotGraded; 2], held);
     let (folder, store) = store(std::slice::from_ref(&alice));
-    let place = folder.path().to_string_lossy().into_owned();
-    let Command::Settle(arguments) =
-        Cli::parse_from(["grade", "settle", "alice", "grade", "--grades", place.as_str()]).command
-    else {
-        panic!("expected the command `settle`")
-    };
+    let arguments = settle_arguments(&folder, &["alice", "grade"]);
     assert_eq!(arguments.verdict, Verdict::Grade);
-    assert_eq!(
-        grader::commands::settle::record_decision(&store, &alice, &arguments)
-            .expect("the folder is writable"),
-        ["lab2a"]
-    );
+    assert_eq!(settle::record_decision(&store, &alice, &arguments), Ok(vec!["lab2a".to_owned()]));
     let decisions = Decisions::load(&store).expect("the data is readable");
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let to_grade = |id, files, notes: &[String]| {
@@ -197,11 +183,11 @@ fn approved_submissions_are_graded() {
     }
     // The wording of notes can change between versions, so if there are any files, only the files are compared.
     let mut reviewed = alice.clone();
-    reviewed.parts.get_mut("lab2a").expect("lab2a was graded").files = "some".to_owned();
-    grader::commands::settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
+    lab2a(&mut reviewed).files = "some".to_owned();
+    settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
     let reworded = ["`b.zip` cannot be read completely".to_owned()];
     assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded).contains("lab2a"));
     // The points remain pending until the tests have run.
-    assert_eq!(Gradebook::load(&store).expect("the data is readable").rows[0].points("").open, 12.5);
+    assert_eq!(load_grades(&store).rows[0].points("").open, 12.5);
 }

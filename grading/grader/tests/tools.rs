@@ -6,6 +6,8 @@ mod released;
 mod repository;
 #[cfg(target_os = "linux")]
 mod sandbox;
+#[allow(dead_code, reason = "shared with the other test program")]
+mod support;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![

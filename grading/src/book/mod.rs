@@ -15,6 +15,7 @@ pub mod tables;
 
 pub use follow::check_changes_apply;
 
+use crate::bench;
 use crate::bench::Course;
 use crate::cli::BookArguments;
 use crate::corpus::{self, DEFAULT_PACKAGE};
@@ -46,12 +47,7 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
     if arguments.tables {
         return update(root, &course.files, arguments.check, |what| table(what, &course.files));
     }
-    let folder = tempfile::tempdir().map_err(|why| {
-        CliError::failed(format!(
-            "cannot create a temporary directory: \
-            {why}"
-        ))
-    })?;
+    let folder = bench::temporary_directory()?;
     let program = folder.path().join("mistaken");
     build_tour_mutant(&course, &program)?;
     let wrong = steps::find_mismatches(root, &course.files)?;
@@ -123,19 +119,11 @@ fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
     let all = corpus::mutants(&course.files)?;
     let mutant = all.iter().find(|mutant| mutant.id == TOUR_MUTANT);
     let mutant = mutant.ok_or_else(|| {
-        CliError::usage(format!(
-            "the guided tour needs the mutant {TOUR_MUTANT}, which does not \
-            exist"
-        ))
+        CliError::usage(format!("the guided tour needs the mutant {TOUR_MUTANT}, which does not exist"))
     })?;
-    match edit::build(&mut Tree::open(root, &course.files)?, &mutant.edits, DEFAULT_PACKAGE, "job-0")? {
-        BuildOutcome::Suites(suites) => match &suites[..] {
-            [suite, ..] => suite.binary.copy_to(program).map(drop),
-            [] => Err(CliError::failed("the package has no scenarios, so there is nothing to show")),
-        },
-        BuildOutcome::CompileError(said) => {
-            Err(CliError::failed(format!("{TOUR_MUTANT} does not compile:\n{said}")))
-        }
+    match &edit::build_mutant(&mut Tree::open(root, &course.files)?, mutant.change(), "job-0")?[..] {
+        [suite, ..] => suite.binary.copy_to(program).map(drop),
+        [] => Err(CliError::failed("the package has no scenarios, so there is nothing to show")),
     }
 }
 
@@ -154,8 +142,7 @@ fn output(mut cargo: Command, command: &str, program: &Path) -> Result<String, C
     if text.is_empty() {
         let said = String::from_utf8_lossy(&output.stderr);
         return Err(CliError::failed(format!(
-            "`{command}` printed nothing to standard output; standard \
-            error: {}",
+            "`{command}` printed nothing to standard output; standard error: {}",
             said.trim_end()
         )));
     }

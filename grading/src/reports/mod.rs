@@ -193,12 +193,7 @@ fn select_run(text: &ReportFile, check: bool) -> RunSelector<'_> {
 /// Builds the scenarios with the bug.
 fn build(tree: &Mutex<Tree<'_>>, job: usize, mutant: &Mutant) -> Result<Vec<Suite>, CliError> {
     let mut tree = tree.lock().expect("building does not panic");
-    match edit::build(&mut tree, &mutant.edits, &mutant.package, &format!("job-{job}"))? {
-        BuildOutcome::Suites(suites) => Ok(suites),
-        BuildOutcome::CompileError(said) => {
-            Err(CliError::failed(format!("{} does not compile:\n{said}", mutant.id)))
-        }
-    }
+    edit::build_mutant(&mut tree, mutant.change(), &format!("job-{job}"))
 }
 
 /// Returns the report of the selected run.
@@ -229,10 +224,8 @@ fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Optio
     let traces = Traces::Failing { hashes: false };
     let request = Request { names: vec![name.to_owned()], seeds, jobs: 1, traces };
     let mut lines: Vec<RunLine> = Vec::new();
-    match suite
-        .binary
-        .run_within(&request, Some(Limits::new(MAX_SEEDS, 1).per_run), |line| lines.push(line))?
-    {
+    let timeout = Limits::new(MAX_SEEDS, 1).per_run;
+    match suite.binary.run_within(&request, Some(timeout), |line| lines.push(line))? {
         Termination::Finished => {}
         Termination::Crashed(sentence) => return Ok(Some(format!("{name}: {sentence}\n"))),
         Termination::Stopped => {

@@ -40,11 +40,8 @@ pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result
             Line::Mutant(line) => {
                 let mutant = mutants.iter().find(|one| one.id == line.id).ok_or_else(|| gone(&line.id))?;
                 let results = &mut all.entry(line.package.clone()).or_default().mutants;
-                replace(
-                    results,
-                    origin(&line.package)?,
-                    MutantResult::new(&line, mutant).with_costs(&line, &points),
-                );
+                let result = MutantResult::new(&line, mutant).with_costs(&line, &points);
+                replace(results, origin(&line.package)?, result);
             }
             Line::Variant(line) => {
                 let variant = variants.iter().find(|one| one.id == line.id).ok_or_else(|| gone(&line.id))?;

@@ -34,8 +34,7 @@ fn errors_are_one_sentence() {
         (&["reports", "--only", "60"], "60-heartbeat-timer-runs-on is declared equivalent to the reference"),
         (
             &["reports", "--check", "--only", "03"],
-            "create it with `cargo kit reports --only \
-            03-any-log-wins`",
+            "create it with `cargo kit reports --only 03-any-log-wins`",
         ),
         (&["mutant"], "a similar subcommand exists: 'mutants'"),
     ] {

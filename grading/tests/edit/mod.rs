@@ -79,10 +79,8 @@ fn an_edit_may_replace_a_whole_file() {
 fn an_edit_finds_its_function_in_any_file() {
     let at = |path: &str| files(&[("raft/src/lib.rs", "mod core;"), (path, CORE)]);
     for path in ["raft/src/core/election.rs", "kvserver/src/new/home.rs"] {
-        let texts = edit::apply(&[edit("Core::on_vote", "free &&", "")], &at(path)).expect(
-            "the edit \
-            applies",
-        );
+        let texts =
+            edit::apply(&[edit("Core::on_vote", "free &&", "")], &at(path)).expect("the edit applies");
         assert!(texts.keys().eq([path]), "{texts:?}");
     }
     let sentence = edit::apply(&[edit("Core", "Option", "")], &at("raft/tests/labs/main.rs"));

@@ -104,8 +104,7 @@ fn findings_determine_the_verdict() {
     assert_eq!(
         verdict(&[], vec![silent.clone()]),
         (NotJudged, None, false, false),
-        "it does not count as \
-        survived either"
+        "it does not count as survived either"
     );
     assert_eq!(verdict(&["E3"], vec![silent, e3()]), (Killed, Some(3), true, true));
     let mut kit = e3();

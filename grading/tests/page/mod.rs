@@ -38,6 +38,11 @@ fn mutants() -> [MutantLine; 2] {
     ]
 }
 
+fn mutant_results() -> ResultsByPackage {
+    let lines = [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant));
+    with_lines(ResultsByPackage::new(), lines)
+}
+
 fn variant(verdict: VariantVerdict) -> VariantLine {
     VariantLine {
         id: "small-chunks".to_owned(),
@@ -105,10 +110,7 @@ fn results_survive_a_round_trip() {
 
 #[test]
 fn new_results_replace_only_their_own_kind() {
-    let all = with_lines(
-        ResultsByPackage::new(),
-        [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant)),
-    );
+    let all = mutant_results();
     let later = Header { command: "cargo kit mutants --only 2".to_owned(), ..head() };
     let found =
         line("02-longer-log-wins", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E7")]);
@@ -130,10 +132,7 @@ fn new_results_replace_only_their_own_kind() {
 
 #[test]
 fn failures_and_survivors_are_listed() {
-    let all = with_lines(
-        ResultsByPackage::new(),
-        [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant)),
-    );
+    let all = mutant_results();
     let mut failed = variant(VariantVerdict::Failed);
     failed.findings.push(expectation_finding("lab2d_05_install_unreliable", 3));
     let all = with_lines(all, [Line::Variants(head()), Line::Variant(failed)]);
@@ -189,14 +188,12 @@ fn unrelated_files_are_rejected() {
         ("nonsense".to_owned(), "line 1: expected"),
         (
             printed([Line::Variant(variant(VariantVerdict::Passed))]),
-            "line 1: missing header line before the \
-            results",
+            "line 1: missing header line before the results",
         ),
         (printed([Line::Matrix(head()), Line::Mutant(unknown)]), "line 2: 77-gone is not in grading/mutants"),
         (
             printed([Line::Variants(some)]),
-            "it covers only some scenarios; run the command without \
-            --scenario",
+            "it covers only some scenarios; run the command without --scenario",
         ),
     ] {
         let (_folder, file) = file(&text);

@@ -97,7 +97,6 @@ fn unused_messages_are_listed() {
     assert_eq!(
         unmet(&["s1 sent nothing.", "40 messages."]).1.len(),
         2,
-        "a message must occur within one \
-        report"
+        "a message must occur within one report"
     );
 }

@@ -9,6 +9,7 @@ use crate::commands::{class, diff};
 use crate::delivery::cli::MachinesArguments;
 use crate::grades::decisions;
 use crate::grades::gradebook::{Gradebook, PEOPLE, RUBRIC, Row};
+use crate::grades::record::is_selected;
 use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::naming;
@@ -26,9 +27,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// Runs `archive`.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let kit = files::read_workspace(&Workspace::current()?.root).map_err(CliError::failed)?;
@@ -77,9 +75,6 @@ fn unpack(file: &Path, folder: &Path) -> Result<Store, CliError> {
 
 /// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The existing grades are
 /// not modified.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
     let folder = tempfile::tempdir()
@@ -122,10 +117,13 @@ fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> R
     for student in &students {
         new.save_attempts(&student.id, &old.attempts(&student.id)?)?;
     }
-    let parts = arguments.part.clone();
-    let jobs = arguments.jobs;
-    let sandbox = arguments.sandbox;
-    let book = Regrade::load(old, &students)?.grade(new, Options { parts, jobs, sandbox, solved: None })?;
+    let options = Options {
+        parts: arguments.part.clone(),
+        jobs: arguments.jobs,
+        sandbox: arguments.sandbox,
+        solved: None,
+    };
+    let book = Regrade::load(old, &students)?.grade(new, options)?;
     summary::report(new, &book);
     let lacks_time = |row: &Row| {
         let mut parts = row.student.parts.keys();
@@ -151,10 +149,8 @@ fn rehearse_run(
     copy.and_then(|copy| files::mirror(&copy, &new.path)).map_err(CliError::failed)?;
     // Otherwise the run would list the changes too.
     let _ = std::fs::remove_file(new.path.join("grades.json"));
-    let is_meant =
-        |part: &String| arguments.part.is_empty() || arguments.part.iter().any(|name| part.starts_with(name));
-    let graded =
-        old.students()?.into_iter().flat_map(|student| student.parts).filter(|(part, _)| is_meant(part));
+    let graded = old.students()?.into_iter().flat_map(|student| student.parts);
+    let graded = graded.filter(|(part, _)| is_selected(part, &arguments.part));
     let is_secret: BTreeMap<String, bool> =
         graded.map(|(part, result)| (part, result.terms.seeds.secret)).collect();
     for is_final in [false, true] {
@@ -165,15 +161,10 @@ fn rehearse_run(
                 class: submissions.to_owned(),
                 out: new.path.clone(),
                 part,
-                people: None,
-                times: None,
-                rubric: None,
                 sandbox: arguments.sandbox,
-                solved: None,
                 is_final,
-                dry_run: false,
                 jobs: arguments.jobs,
-                machines: MachinesArguments::default(),
+                ..RunArguments::default()
             })?;
         }
     }

@@ -2,6 +2,7 @@
 //! machine.
 
 use crate::cli::CheckoutArguments;
+use crate::disk::ensure_empty;
 use crate::grades::record::{Student, TestResult};
 use crate::grades::store::Store;
 use crate::runner::kit::Kit;
@@ -24,13 +25,7 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let student = show::student(&store, &arguments.student)?;
     let place = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&student.id));
-    let is_used = std::fs::read_dir(&place).is_ok_and(|mut entries| entries.next().is_some());
-    if is_used {
-        return Err(CliError::usage(format!(
-            "{} is not empty. Choose a different folder with --out, or delete it",
-            place.display()
-        )));
-    }
+    ensure_empty(&place, "Choose a different folder with --out, or delete it")?;
     let kit = Kit::discover()?;
     if !KitArtifacts::judge_path(&kit).is_file() {
         note!("the kit has changed since the last grading run; rebuilding it first");
@@ -49,10 +44,7 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
 /// Writes the starter code and this student's files to `place`, configured to run programs in the sandbox. Reuses
 /// existing build artifacts.
 pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, place: &Path) -> Result<(), CliError> {
-    let mut own = Files::new();
-    for part in student.parts.values() {
-        own.extend(store.load_files(&part.files)?);
-    }
+    let own = store.load_graded_files(student)?;
     let mut tree = kit.for_files(&own)?.starter;
     tree.extend(own);
     std::fs::create_dir_all(place)
@@ -63,12 +55,7 @@ pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, place: &Path) -
     let config = place.join(".cargo/config.toml");
     let text = std::fs::read_to_string(&config).unwrap_or_default();
     let path = serde_json::to_string(&target.to_string_lossy()).unwrap_or_default();
-    std::fs::write(
-        &config,
-        format!(
-            "{text}\n[build]\ntarget-dir = {path}\n{}",
-            locked::cargo_config(&KitArtifacts::judge_path(kit))?
-        ),
-    )
-    .map_err(|why| CliError::failed(format!("cannot write {}: {why}", config.display())))
+    let runner = locked::cargo_config(&KitArtifacts::judge_path(kit))?;
+    std::fs::write(&config, format!("{text}\n[build]\ntarget-dir = {path}\n{runner}"))
+        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", config.display())))
 }

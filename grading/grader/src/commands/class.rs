@@ -7,6 +7,7 @@ use crate::commands::regrade::Regrade;
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::record::Student;
+use crate::grades::record::is_selected;
 use crate::grades::store::Store;
 use crate::intake::{self, ClassContents};
 use crate::naming;
@@ -45,9 +46,6 @@ impl Lists {
 }
 
 /// Runs `run`.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
     let mut found = intake::find(&arguments.class).map_err(CliError::usage)?;
@@ -147,12 +145,9 @@ fn match_submissions(
 /// # Errors
 /// Returns an error if this run would replace final grades with grades based on public seeds.
 pub fn last_released_part(arguments: &RunArguments, graded: &[Student]) -> Result<Option<String>, CliError> {
-    let is_meant = |part: &str| {
-        arguments.part.is_empty() || arguments.part.iter().any(|meant| part.starts_with(meant.as_str()))
-    };
     let mut solved = arguments.solved.clone();
-    for (part, result) in graded.iter().flat_map(|student| &student.parts).filter(|(part, _)| is_meant(part))
-    {
+    let results = graded.iter().flat_map(|student| &student.parts);
+    for (part, result) in results.filter(|(part, _)| is_selected(part, &arguments.part)) {
         if result.terms.seeds.secret && !arguments.is_final {
             return Err(CliError::usage(format!(
                 "{} contains final grades for {part}, which this run would replace. Add --final, grade other parts \
@@ -189,9 +184,6 @@ fn find_optional_file(
 }
 
 /// Runs `rerun`: regrades the stored submissions of these students with the same seeds.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let mut students = BTreeMap::new();
@@ -209,15 +201,10 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Runs `publish`: reveals the failure reasons and secret seeds of a final run to students.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let is_meant = |part: &str| {
-        arguments.part.is_empty() || arguments.part.iter().any(|meant| part.starts_with(meant.as_str()))
-    };
-    let parts = seeds::publish(&store, is_meant)?;
+
+    let parts = seeds::publish(&store, &arguments.part)?;
     if parts.is_empty() {
         return Err(CliError::usage(
             "nothing to publish: only `cargo grade run --final` uses secret seeds, and these parts have \

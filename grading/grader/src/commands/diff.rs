@@ -62,12 +62,8 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     } else {
         format!("lower grades: {falls}, marked with !")
     };
-    let _ = writeln!(
-        out,
-        "{}{same} of {} unchanged; {verdict}.",
-        if out.is_empty() { "" } else { "\n" },
-        old.len()
-    );
+    let separator = if out.is_empty() { "" } else { "\n" };
+    let _ = writeln!(out, "{separator}{same} of {} unchanged; {verdict}.", old.len());
     (out, falls > 0)
 }
 
@@ -85,12 +81,8 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     let mut out = String::new();
     for old in before {
         let Some(new) = after.iter().find(|new| new.member.id == old.member.id) else {
-            let _ = writeln!(
-                out,
-                "! {}: {} → no longer in the class",
-                old.member.display_name(),
-                format_points(old.points("").points)
-            );
+            let points = format_points(old.points("").points);
+            let _ = writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
             continue;
         };
         let parts = || old.student.parts.keys().chain(new.student.parts.keys());
@@ -125,11 +117,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     let mut reasons = String::new();
     let [old, new] = [before, after].map(|row| row.member.submission.as_deref());
     if let (true, Some(new)) = (old != new, new) {
-        let _ = writeln!(
-            reasons,
-            "      the submission that counts is now {new}, previously {}",
-            old.unwrap_or("nothing")
-        );
+        let old = old.unwrap_or("nothing");
+        let _ = writeln!(reasons, "      the submission that counts is now {new}, previously {old}");
     }
     for (name, part) in &after.student.parts {
         let Some(previous) = before.student.parts.get(name) else {
@@ -161,24 +150,13 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
         }
         let [old, new] = [before, after].map(|row| row.late.get(*name).copied().unwrap_or(0.0));
         if differs(old, new) {
-            let _ = writeln!(
-                reasons,
-                "      {name}: the late penalty is {} points; it was {}",
-                format_points(new),
-                format_points(old)
-            );
+            let [old, new] = [old, new].map(format_points);
+            let _ = writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
         }
     }
     for (one, other, word) in [(before, after, "no longer "), (after, before, "")] {
         for gift in one.adjustments.iter().filter(|gift| !other.adjustments.contains(gift)) {
-            let sign = if gift.points < 0.0 { "" } else { "+" };
-            let _ = writeln!(
-                reasons,
-                "      {word}{sign}{} for {}: {}",
-                format_points(gift.points),
-                gift.part,
-                gift.why
-            );
+            let _ = writeln!(reasons, "      {word}{} for {}: {}", gift.signed_points(), gift.part, gift.why);
         }
     }
     if reasons.is_empty() {
@@ -193,10 +171,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     let is_lower = falls("") || parts.iter().any(|name| falls(name));
     let mark = if is_lower { "!" } else { " " };
     let [old, new] = [before, after].map(|row| row.points("").format_short());
-    Some((
-        format!("{mark} {}: {old} → {new}\n{reasons}", text::single_line(&after.member.display_name())),
-        is_lower,
-    ))
+    let name = text::single_line(&after.member.display_name());
+    Some((format!("{mark} {name}: {old} → {new}\n{reasons}"), is_lower))
 }
 
 /// Returns whether points differ by more than a rounding error.
@@ -233,22 +209,14 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
 
 /// Describes how the conditions of the two runs differed.
 fn condition_changes(before: &PartResult, after: &PartResult) -> String {
-    let mut all = Vec::new();
-    if before.files != after.files {
-        all.push("different files were submitted");
-    }
-    if before.terms.kit != after.terms.kit {
-        all.push("the kit has changed");
-    }
-    if before.terms.seeds != after.terms.seeds {
-        all.push("the seeds were different");
-    }
-    if before.terms.solved != after.terms.solved {
-        all.push("solutions had been released up to a different part");
-    }
-    if before.terms.sandbox != after.terms.sandbox {
-        all.push("the sandbox was different");
-    }
+    let differences = [
+        (before.files != after.files, "different files were submitted"),
+        (before.terms.kit != after.terms.kit, "the kit has changed"),
+        (before.terms.seeds != after.terms.seeds, "the seeds were different"),
+        (before.terms.solved != after.terms.solved, "solutions had been released up to a different part"),
+        (before.terms.sandbox != after.terms.sandbox, "the sandbox was different"),
+    ];
+    let all: Vec<&str> = differences.iter().filter_map(|(differs, text)| differs.then_some(*text)).collect();
     if all.is_empty() {
         String::new()
     } else {

@@ -20,7 +20,7 @@ pub fn print(
     rubric: &Rubric,
     parts: &[String],
 ) {
-    say!("{}", table_with_deadlines(found, linked, list, rubric, parts).trim_end());
+    say!("{}", table(found, linked, list, rubric, parts).trim_end());
     rules(rubric).iter().for_each(|rule| say!("{rule}"));
     let row = |student: MatchedStudent| {
         let submission =
@@ -34,13 +34,9 @@ pub fn print(
     book.time_notes().iter().for_each(|note| note!("{note}"));
 }
 
-/// Returns one line for each student, and one for each submission that matches no student.
-pub fn table(found: &ClassContents, linked: &MatchedClass, list: &StudentFiles) -> String {
-    table_with_deadlines(found, linked, list, &Rubric::default(), &[])
-}
-
-/// Like [`table`], and says for each deadline of these parts how late each student is.
-pub fn table_with_deadlines(
+/// Returns one line for each student, and one for each submission that matches no student. It says for each deadline of
+/// these parts how late the submission is.
+pub fn table(
     found: &ClassContents,
     linked: &MatchedClass,
     list: &StudentFiles,
@@ -53,13 +49,13 @@ pub fn table_with_deadlines(
     let widest = all.iter().map(|one| who(one).width()).max().unwrap_or(0);
     let line = |one: &MatchedStudent| {
         let submission = found.submissions.iter().find(|other| Some(&other.id) == one.submission.as_ref());
-        let what = submission.map_or_else(
-            || "nothing".to_owned(),
-            |submission| {
+        let what = match submission {
+            None => "nothing".to_owned(),
+            Some(submission) => {
                 describe(submission, list, rubric)
                     + &describe_deadlines(&one.person, submission, list, rubric, parts)
-            },
-        );
+            }
+        };
         let who = who(one);
         format!("{who}{}  {what}\n", " ".repeat(widest - who.width()))
     };

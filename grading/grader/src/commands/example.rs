@@ -4,6 +4,7 @@
 //! a fragment that occurs exactly once; a test checks this.
 
 use crate::cli::ExampleArguments;
+use crate::disk::ensure_empty;
 use crate::planted_bugs::PLANTED_BUGS;
 use crate::runner::kit::Kit;
 use labs::error::CliError;
@@ -19,12 +20,7 @@ const HALF_SOLVED_PART: &str = "lab2b";
 /// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
     let place = &arguments.out;
-    if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(CliError::usage(format!(
-            "{} is not empty. Choose a different folder with --out",
-            place.display()
-        )));
-    }
+    ensure_empty(place, "Choose a different folder with --out")?;
     let kit = Kit::discover()?;
     let class = submissions(&kit).map_err(CliError::failed)?;
     for (name, files) in &class {
@@ -46,12 +42,7 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 /// # Errors
 /// Returns an error if a planted bug no longer applies to the solution.
 pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
-    let stubs: Files = kit
-        .reference
-        .keys()
-        .filter_map(|path| kit.starter.get_key_value(path))
-        .map(|(path, bytes)| (path.clone(), bytes.clone()))
-        .collect();
+    let stubs = kit.stubs();
     let half = kit.list.position(HALF_SOLVED_PART)?;
     let mut half_done = stubs.clone();
     for path in kit.list.parts[..=half].iter().flat_map(|part| &part.files) {

@@ -36,10 +36,7 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
     };
     let program = Path::new(program);
     if program.file_stem().is_some_and(|name| TRUSTED_PROGRAMS.iter().any(|own| name == *own)) {
-        let status = std::process::Command::new(program).args(arguments).status();
-        return status
-            .map(|status| exit_code(status.code().unwrap_or(1)))
-            .map_err(|why| spawn_error(program, &why));
+        return run_directly(program, arguments);
     }
     let here = std::env::current_dir().map_err(|why| spawn_error(program, &why))?;
     let root = here
@@ -60,11 +57,7 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
     writable.extend(after("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())));
     if let (Some(_), Some(judge)) = (after("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
-        let status = std::process::Command::new(&judge).args(arguments).status();
-        let judge = Path::new(&judge);
-        return status
-            .map(|status| exit_code(status.code().unwrap_or(1)))
-            .map_err(|why| spawn_error(judge, &why));
+        return run_directly(Path::new(&judge), arguments);
     }
     // The script can be anywhere, so it needs its own read permission.
     let script = after("--script").map(PathBuf::from).filter(|script| script.is_file());
@@ -87,6 +80,11 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
         Outcome::Code(ended) => Ok(exit_code(ended)),
         other => Err(CliError::failed(format!("{}: {other}", program.display()))),
     }
+}
+
+fn run_directly(program: &Path, arguments: &[OsString]) -> Result<ExitCode, CliError> {
+    let status = std::process::Command::new(program).args(arguments).status();
+    Ok(exit_code(status.map_err(|why| spawn_error(program, &why))?.code().unwrap_or(1)))
 }
 
 fn exit_code(code: i32) -> ExitCode {

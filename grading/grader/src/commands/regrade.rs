@@ -2,6 +2,7 @@
 //! same seeds, and the same released solution.
 
 use crate::grades::gradebook::{Gradebook, RUBRIC};
+use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
 use crate::grades::store::Store;
 use crate::runner::kit::Kit;
@@ -61,11 +62,10 @@ impl Regrade {
     pub fn grade(self, to: &Store, mut options: Options) -> Result<Gradebook, CliError> {
         let kit = Kit::discover()?;
         let is_graded = |part: &str| self.seeds.iter().any(|(one, _)| one == part);
-        let is_meant = |part: &str| {
-            options.parts.is_empty() || options.parts.iter().any(|meant| part.starts_with(meant.as_str()))
-        };
+
         let all = kit.list.parts.iter().map(|part| part.lab.clone());
-        let parts: Vec<String> = all.filter(|part| is_graded(part) && is_meant(part)).collect();
+        let parts: Vec<String> =
+            all.filter(|part| is_graded(part) && is_selected(part, &options.parts)).collect();
         if parts.is_empty() {
             return Err(CliError::usage(
                 "none of these parts has been graded yet. Grade them with `cargo grade run CLASS --part \

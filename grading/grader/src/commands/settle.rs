@@ -4,6 +4,7 @@ use crate::cli::SettleArguments;
 use crate::commands::regrade::Regrade;
 use crate::grades::decisions::{Decision, Decisions, Verdict};
 use crate::grades::gradebook::Row;
+use crate::grades::record::is_selected;
 use crate::grades::record::{PartResult, Status, Student};
 use crate::grades::store::Store;
 use crate::runner::session::Options;
@@ -29,7 +30,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
         let attempts = store.attempts(id)?;
         for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
             let counts = |row: &Row| row.student.parts.get(part).is_some_and(|own| own.files == result.files);
-            if rows.iter().any(counts) && result.results.iter().any(|test| test.status == Status::NotGraded) {
+            if rows.iter().any(counts) && result.has_ungraded_tests() {
                 shown.parts.insert(part.clone(), result.clone());
             }
         }
@@ -49,11 +50,8 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let book = match arguments.verdict {
         Verdict::Zero => summary::write(&store)?,
         Verdict::Grade => {
-            let options = Options {
-                parts: parts.into_iter().collect(),
-                sandbox: arguments.sandbox,
-                ..Options::default()
-            };
+            let parts = parts.into_iter().collect();
+            let options = Options { parts, sandbox: arguments.sandbox, ..Options::default() };
             Regrade::load(&store, &students)?.grade(&store, options)?
         }
     };
@@ -70,11 +68,8 @@ pub fn record_decision(
     student: &Student,
     arguments: &SettleArguments,
 ) -> Result<Vec<String>, CliError> {
-    let is_meant = |part: &String| {
-        arguments.part.is_empty() || arguments.part.iter().any(|meant| part.starts_with(meant.as_str()))
-    };
-    let is_open = |part: &PartResult| part.results.iter().any(|one| one.status == Status::NotGraded);
-    let open: Vec<_> = student.parts.iter().filter(|(name, part)| is_meant(name) && is_open(part)).collect();
+    let selected = student.parts.iter().filter(|(name, _)| is_selected(name, &arguments.part));
+    let open: Vec<_> = selected.filter(|(_, part)| part.has_ungraded_tests()).collect();
     let decisions = open.iter().map(|(name, part)| Decision {
         submission: student.id.clone(),
         part: Some((*name).clone()),

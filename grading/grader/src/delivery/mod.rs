@@ -15,9 +15,6 @@ use labs::error::CliError;
 use std::process::ExitCode;
 
 /// Runs one of this module's commands.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn main(command: &cli::Command) -> Result<ExitCode, CliError> {
     match command {
         cli::Command::Bundle(arguments) => bundle::main(arguments),

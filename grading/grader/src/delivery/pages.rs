@@ -7,6 +7,7 @@
 
 use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
+use crate::disk::ensure_empty;
 use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::spreadsheet::escape_formula;
 use crate::grades::store::Store;
@@ -75,12 +76,7 @@ fn warn(store: &Store, book: &Gradebook) -> Result<(), CliError> {
 
 /// Writes a page for each student, and a list of the pages.
 fn write_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<ExitCode, CliError> {
-    if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(CliError::usage(format!(
-            "{} is not empty. Choose a different folder with --out",
-            place.display()
-        )));
-    }
+    ensure_empty(place, "Choose a different folder with --out")?;
     let mut list = csv::Writer::from_writer(Vec::new());
     let fault = |why: &dyn std::fmt::Display| CliError::failed(format!("cannot write {LIST}: {why}"));
     list.write_record(["email", "name", "file"]).map_err(|why| fault(&why))?;

@@ -32,15 +32,7 @@ pub(super) fn main(
         class: returned.to_owned(),
         out: grades.clone(),
         part: vec![part.to_owned()],
-        people: None,
-        times: None,
-        rubric: None,
-        sandbox: None,
-        solved: None,
-        is_final: false,
-        dry_run: false,
-        jobs: None,
-        machines: MachinesArguments::default(),
+        ..RunArguments::default()
     })?;
     let mut open = 0;
     say!("");
@@ -54,7 +46,7 @@ pub(super) fn main(
             }
         };
         let Some(result) = row.student.parts.get(part) else { continue };
-        if result.results.iter().any(|test| test.status == Status::NotGraded) {
+        if result.has_ungraded_tests() {
             say!("{student}: not graded yet; see `cargo grade show {id} --grades {}`", grades.display());
             open += 1;
             continue;
@@ -103,9 +95,7 @@ fn add(store: &Store, id: &str, part: &str, points: f64, what: &str) -> Result<(
         }
         return Ok(());
     }
-    match Adjustments::append(&store.path, new).map_err(CliError::usage)? {
-        AppendOutcome::New | AppendOutcome::Duplicate(_) => Ok(()),
-    }
+    Adjustments::append(&store.path, new).map(drop).map_err(CliError::usage)
 }
 
 /// Returns the exam results folder, which is next to the solutions.

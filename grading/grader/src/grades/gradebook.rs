@@ -76,11 +76,8 @@ impl Gradebook {
             members.iter().any(is_known)
         };
         let others: Vec<String> = students.keys().filter(|id| !listed(id)).cloned().collect();
-        members.extend(others.into_iter().map(|id| Member {
-            submission: Some(id.clone()),
-            id,
-            ..Member::default()
-        }));
+        let unlisted = |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
+        members.extend(others.into_iter().map(unlisted));
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
         let parts = if adjustments.all.is_empty() { Vec::new() } else { parts() };
@@ -125,10 +122,8 @@ impl Gradebook {
         submissions: &[Submission],
         parts: &[String],
     ) -> Result<(), CliError> {
-        store.write_json(
-            &store.path.join(PEOPLE),
-            &member::update(store, rubric, linked, submissions, parts)?,
-        )?;
+        let members = member::update(store, rubric, linked, submissions, parts)?;
+        store.write_json(&store.path.join(PEOPLE), &members)?;
         store.write_json(&store.path.join(RUBRIC), rubric)
     }
 }
@@ -213,10 +208,10 @@ impl Row {
                 "For {part}, {what} of {time} counts, because later work earns no more under the late rule."
             ))
         });
-        let adjustments = self.adjustments.iter().map(|one| {
-            let sign = if one.points < 0.0 { "" } else { "+" };
-            format!("{sign}{} points for {}: {}", format_points(one.points), one.part, one.why)
-        });
+        let adjustments = self
+            .adjustments
+            .iter()
+            .map(|one| format!("{} points for {}: {}", one.signed_points(), one.part, one.why));
         earlier.chain(self.lateness()).chain(adjustments).collect()
     }
 
@@ -233,6 +228,13 @@ impl Student {
             result.worth = rubric.points.get(&result.test).copied().unwrap_or(result.worth);
         }
         self.set_ceilings(rubric.data_loss);
+    }
+}
+
+impl Adjustment {
+    /// Formats the points with their sign.
+    pub(crate) fn signed_points(&self) -> String {
+        format!("{}{}", if self.points < 0.0 { "" } else { "+" }, format_points(self.points))
     }
 }
 

@@ -103,7 +103,7 @@ impl Member {
     }
 
     /// Records whether this submission is late for a part.
-    pub(crate) fn record_submission(
+    pub fn record_submission(
         &mut self,
         part: &str,
         person: &Person,

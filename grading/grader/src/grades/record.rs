@@ -172,6 +172,11 @@ pub fn lab(part: &str) -> &str {
     part.trim_end_matches(|last: char| last.is_ascii_lowercase())
 }
 
+/// Returns whether a part is selected by these `--part` options. Without any, all parts are.
+pub(crate) fn is_selected(part: &str, prefixes: &[String]) -> bool {
+    prefixes.is_empty() || prefixes.iter().any(|prefix| part.starts_with(prefix))
+}
+
 /// The points for a lab or part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Points {
@@ -194,6 +199,10 @@ impl std::iter::Sum for Points {
 }
 
 impl PartResult {
+    pub(crate) fn has_ungraded_tests(&self) -> bool {
+        self.results.iter().any(|result| result.status == Status::NotGraded)
+    }
+
     /// Returns this part's score, based on its test results and its ceiling.
     pub fn points(&self) -> Points {
         let points = self.results.iter().map(|result| Points {

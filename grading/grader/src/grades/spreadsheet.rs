@@ -6,6 +6,7 @@
 //! - Excel turns `00417` into 417, a long number into 2.02E+16, and the group `1-12` into a date. Cells written as
 //!   `="00417"` stay unchanged. `class.csv` may contain the same form.
 
+use crate::dates::MONTHS;
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::record::{Points, format_points, labs};
 use labs::error::CliError;
@@ -13,20 +14,6 @@ use std::collections::BTreeSet;
 
 /// The maximum number of digits that Excel shows in full.
 const MAX_DIGITS: usize = 11;
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
 
 /// A personal data column: its header and a field accessor.
 type Column = (&'static str, fn(&Member) -> &String);
@@ -107,7 +94,7 @@ fn would_be_converted(text: &str) -> bool {
     let is_number = text.chars().all(|letter| letter.is_ascii_digit() || " .,:/-+eE%".contains(letter));
     let word: String =
         text.chars().filter(|letter| letter.is_alphabetic()).collect::<String>().to_lowercase();
-    let is_month = word.len() > 2 && MONTHS.iter().any(|month| month.starts_with(&word));
+    let is_month = word.len() > 2 && MONTHS.iter().any(|[english, _]| english.starts_with(&word));
     let is_date = text.chars().all(|letter| letter.is_ascii_alphanumeric() || " .,/-".contains(letter))
         && text.contains(|letter: char| letter.is_ascii_digit());
     (begins_with_digit && is_number) || (is_month && is_date)

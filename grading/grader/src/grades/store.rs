@@ -122,9 +122,7 @@ impl Store {
         let mut ids: Vec<String> =
             names.filter_map(|name| name.strip_suffix(".json").map(str::to_owned)).collect();
         ids.sort();
-        let students: Result<Vec<Option<Student>>, CliError> =
-            ids.iter().map(|id| self.student(id)).collect();
-        Ok(students?.into_iter().flatten().collect())
+        ids.iter().filter_map(|id| self.student(id).transpose()).collect()
     }
 
     /// Writes a student's results.
@@ -132,10 +130,8 @@ impl Store {
     /// # Errors
     /// Returns an error if they cannot be written.
     pub fn save(&self, student: &Student) -> Result<(), CliError> {
-        self.write_json(
-            &self.student_file(&student.id),
-            &StudentFile { format: FORMAT_VERSION, student: student.clone() },
-        )
+        let file = StudentFile { format: FORMAT_VERSION, student: student.clone() };
+        self.write_json(&self.student_file(&student.id), &file)
     }
 
     /// Reads the student files that are stored under this hash.
@@ -150,6 +146,15 @@ impl Store {
         let place = self.path.join("taken").join(hash);
         let paths = files::paths_below(&place).map_err(CliError::failed)?;
         files::read(&place, paths).map_err(CliError::failed)
+    }
+
+    /// Reads the files that a student's parts were graded from. Those of later parts take precedence.
+    pub(crate) fn load_graded_files(&self, student: &Student) -> Result<Files, CliError> {
+        let mut files = Files::new();
+        for part in student.parts.values() {
+            files.extend(self.load_files(&part.files)?);
+        }
+        Ok(files)
     }
 
     /// Stores the student files of a submission for later use. Returns their hash.

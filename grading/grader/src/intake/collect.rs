@@ -112,6 +112,11 @@ impl Collector {
         }
     }
 
+    /// Records why the file at `path` was not read. `problem` continues a sentence that starts with the path.
+    pub(super) fn reject(&mut self, path: &str, problem: &str) {
+        self.record_read_error(format!("{} {problem}", names::display_name(path)));
+    }
+
     /// Records an unusual entry.
     pub(super) fn record_anomaly(&mut self, odd: Anomaly, path: &str) {
         self.anomalies.entry(odd).or_insert_with(|| (0, names::display_name(path))).0 += 1;
@@ -175,11 +180,13 @@ impl Collector {
                 let most = if inside == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
                 match Input::copy_of(reader, most) {
                     Ok(Some(input)) => self.read_file(path, input, inside),
-                    Ok(None) => self.record_read_error(format!(
-                        "{} is larger than {} MiB and was not read. Submit it again without the `target` folder.",
-                        names::display_name(path),
-                        most >> 20
-                    )),
+                    Ok(None) => {
+                        let problem = format!(
+                            "is larger than {} MiB and was not read. Submit it again without the `target` folder.",
+                            most >> 20
+                        );
+                        self.reject(path, &problem);
+                    }
                     Err(why) => self.record_io_error(path, &why),
                 }
             }
@@ -196,16 +203,10 @@ impl Collector {
         } else if let Err(why) = reader.take(MAX_SOURCE_BYTES + 1).read_to_end(&mut bytes) {
             self.record_io_error(path, &why);
         } else if bytes.len() as u64 > MAX_SOURCE_BYTES {
-            self.record_read_error(format!(
-                "{} is larger than 1 MiB and was not read.",
-                names::display_name(path)
-            ));
+            self.reject(path, "is larger than 1 MiB and was not read.");
         } else {
-            self.candidates.push(Candidate {
-                path: names::split_path(path).0,
-                bytes,
-                piece: self.piece_number,
-            });
+            let (path, _) = names::split_path(path);
+            self.candidates.push(Candidate { path, bytes, piece: self.piece_number });
         }
     }
 
@@ -216,16 +217,18 @@ impl Collector {
 
     /// Records that part of the submission is corrupt.
     pub(super) fn record_damage(&mut self, path: &str) {
-        self.record_read_error(format!(
-            "{} is damaged or incomplete. Submit it again.",
-            names::display_name(path)
-        ));
+        self.reject(path, "is damaged or incomplete. Submit it again.");
+    }
+
+    /// Records that the system refused to read a file or folder.
+    pub(super) fn record_unreadable(&mut self, path: &str, why: &io::Error) {
+        self.record_read_error(format!("Cannot read {}: {why}.", names::display_name(path)));
     }
 
     /// Records a read error. Local failures, such as a full disk, are not blamed on the student.
     pub(super) fn record_io_error(&mut self, path: &str, why: &io::Error) {
         match why.raw_os_error() {
-            Some(_) => self.record_read_error(format!("Cannot read {}: {why}.", names::display_name(path))),
+            Some(_) => self.record_unreadable(path, why),
             None => self.record_damage(path),
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn read_piece(seen: &mut Collector, path: &Path, name: &str) {
         Err(why) => Err(why),
     };
     if let Err(why) = result {
-        seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(&shown)));
+        seen.record_unreadable(&shown, &why);
     }
 }
 
@@ -47,7 +47,7 @@ fn walk(seen: &mut Collector, folder: &Folder, path: &str, depth: usize) {
     let entries = match folder.entries() {
         Ok(entries) => entries,
         Err(why) => {
-            return seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(path)));
+            return seen.record_unreadable(path, &why);
         }
     };
     for (name, kind) in entries {
@@ -63,9 +63,7 @@ fn walk(seen: &mut Collector, folder: &Folder, path: &str, depth: usize) {
             Kind::Folder if !seen.should_enter(&path) => {}
             Kind::Folder => match folder.folder(&name) {
                 Ok(folder) => walk(seen, &folder, &path, depth + 1),
-                Err(why) => {
-                    seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(&path)))
-                }
+                Err(why) => seen.record_unreadable(&path, &why),
             },
             kind => match (seen.classify(&path, 0), kind) {
                 (Handling::Nothing, _) => {}
@@ -77,9 +75,7 @@ fn walk(seen: &mut Collector, folder: &Folder, path: &str, depth: usize) {
                         Err(why) => seen.record_io_error(&path, &why),
                     },
                     Ok(mut file) => seen.read(want, &path, &mut file, 0),
-                    Err(why) => {
-                        seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(&path)))
-                    }
+                    Err(why) => seen.record_unreadable(&path, &why),
                 },
             },
         }

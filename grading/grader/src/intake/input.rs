@@ -37,8 +37,7 @@ impl Clone for Input {
 
 impl Input {
     /// Creates a reader for an open file.
-    pub(super) fn new(file: impl Read + Seek + Send + 'static) -> io::Result<Input> {
-        let mut file = file;
+    pub(super) fn new(mut file: impl Read + Seek + Send + 'static) -> io::Result<Input> {
         let length = file.seek(SeekFrom::End(0))?;
         let left = Arc::new(AtomicU64::new(u64::MAX));
         let source = Arc::new(Mutex::new(file));

@@ -217,9 +217,7 @@ impl Submission {
             }],
         }
     }
-}
 
-impl Submission {
     /// Returns the archive path at which the platform expects this student's feedback page; `None` if the platform does
     /// not accept feedback pages.
     pub fn feedback_path(&self) -> Option<String> {

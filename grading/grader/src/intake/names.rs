@@ -84,7 +84,9 @@ pub(super) fn list(names: &BTreeSet<String>) -> String {
 
 /// The IDs that are already in use.
 #[derive(Debug, Default)]
-pub(super) struct Ids(BTreeSet<String>);
+pub(super) struct Ids {
+    used: BTreeSet<String>,
+}
 
 impl Ids {
     /// Assigns a new ID: the first of these words that is unused, or else the first word with a numeric suffix.
@@ -93,9 +95,9 @@ impl Ids {
             words.iter().map(|word| to_id(word)).filter(|word| !word.is_empty()).collect();
         let first = words.first().cloned().unwrap_or_else(|| "student".to_owned());
         let numbered = (2..).map(|number| format!("{first}-{number}"));
-        let mut free = words.into_iter().chain(numbered).filter(|id| !self.0.contains(id));
+        let mut free = words.into_iter().chain(numbered).filter(|id| !self.used.contains(id));
         let id = free.next().unwrap_or(first);
-        self.0.insert(id.clone());
+        self.used.insert(id.clone());
         id
     }
 }

@@ -116,7 +116,7 @@ impl Repository {
     }
 
     fn start(&self, arguments: &[&str]) -> Result<KillOnDrop, String> {
-        self.git(arguments).spawn().map(KillOnDrop).map_err(|why| match why.kind() {
+        self.git(arguments).spawn().map(|child| KillOnDrop { child }).map_err(|why| match why.kind() {
             io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
             _ => format!("git could not be started: {why}"),
         })
@@ -184,7 +184,7 @@ impl Repository {
     /// Reads the contents of files by their object IDs.
     fn read_blobs(&self, wanted: &[(String, String)], seen: &mut Collector) -> Result<(), String> {
         let mut running = self.start(&["cat-file", "--batch"])?;
-        let mut requests = running.0.stdin.take().ok_or("git's standard input is unavailable")?;
+        let mut requests = running.child.stdin.take().ok_or("git's standard input is unavailable")?;
         let mut answers = BufReader::new(running.output());
         for (object, path) in wanted {
             // Requesting one object at a time avoids a deadlock in which both sides wait for the other to read.
@@ -211,18 +211,23 @@ impl Repository {
 }
 
 /// A child process that is killed on drop.
-struct KillOnDrop(Child);
+struct KillOnDrop {
+    child: Child,
+}
 
 impl KillOnDrop {
     fn output(&mut self) -> Box<dyn Read> {
-        self.0.stdout.take().map_or_else(|| Box::new(io::empty()) as Box<dyn Read>, |output| Box::new(output))
+        self.child
+            .stdout
+            .take()
+            .map_or_else(|| Box::new(io::empty()) as Box<dyn Read>, |output| Box::new(output))
     }
 }
 
 impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 

@@ -38,10 +38,8 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, inside: usize)
         Some(ArchiveFormat::Zip) => zip_archive::read_archive(collector, path, input, inside),
         Some(ArchiveFormat::Tar) => tar_archive::read_archive(collector, path, &mut { input }, inside),
         Some(ArchiveFormat::Gzip) => read_gzip(collector, path, input, inside),
-        Some(ArchiveFormat::Unsupported(what)) => collector.record_read_error(format!(
-            "{} is {what}, which is not supported. Submit it again as a zip archive.",
-            names::display_name(path)
-        )),
+        Some(ArchiveFormat::Unsupported(what)) => collector
+            .reject(path, &format!("is {what}, which is not supported. Submit it again as a zip archive.")),
         None => match collector.classify(path, inside) {
             want @ (Handling::Source | Handling::History) => {
                 collector.read(want, path, &mut { input }, inside)
@@ -49,10 +47,7 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, inside: usize)
             Handling::Archive | Handling::Nothing
                 if archives::extension_len(path).is_some() || path.is_empty() =>
             {
-                collector.record_read_error(format!(
-                    "{} is damaged or not an archive. Submit it again.",
-                    names::display_name(path)
-                ))
+                collector.reject(path, "is damaged or not an archive. Submit it again.")
             }
             _ => {}
         },
@@ -72,10 +67,7 @@ fn read_gzip(collector: &mut Collector, path: &str, input: Input, inside: usize)
         }
         // Some other compressed file, for example a trace.
         _ if is_single_gzip(path) => {}
-        _ => collector.record_read_error(format!(
-            "{} is compressed, but not an archive. Submit it again as a zip archive.",
-            names::display_name(path)
-        )),
+        _ => collector.reject(path, "is compressed, but not an archive. Submit it again as a zip archive."),
     }
 }
 

@@ -43,10 +43,10 @@ pub(super) fn read_entry(
                 "The archive is encrypted. Submit it again without a password.".to_owned(),
             );
         }
-        Err(ZipError::UnsupportedArchive(_)) => seen.record_read_error(format!(
-            "{} uses an unsupported compression method. Submit it again as an ordinary zip archive.",
-            names::display_name(path)
-        )),
+        Err(ZipError::UnsupportedArchive(_)) => seen.reject(
+            path,
+            "uses an unsupported compression method. Submit it again as an ordinary zip archive.",
+        ),
         Err(ZipError::Io(why)) => seen.record_io_error(path, &why),
         Err(_) => seen.record_damage(path),
     }

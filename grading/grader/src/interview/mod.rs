@@ -164,10 +164,7 @@ pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> 
 /// Returns the code that questions about this part can depend on: the student's files up to that part, and the kit's
 /// file that calls the functions of a Raft core.
 fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, CliError> {
-    let mut code = Files::new();
-    for result in row.student.parts.values() {
-        code.extend(store.load_files(&result.files)?);
-    }
+    let mut code = store.load_graded_files(&row.student)?;
     let parts = &kit.list.parts[..=kit.list.position(part).map_err(CliError::usage)?];
     code.retain(|path, _| parts.iter().any(|part| part.files.contains(path)));
     if RAFT_PARTS.contains(&part) {

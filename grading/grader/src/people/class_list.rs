@@ -225,8 +225,7 @@ impl Table {
         if let Some(row) = rows.iter().find(|row| row.iter().any(takes_in)) {
             let line = row.position().map_or(0, csv::Position::line);
             return Err(format!(
-                ", line {line}: missing closing quote. Delete the opening quote or add the \
-                closing one"
+                ", line {line}: missing closing quote. Delete the opening quote or add the closing one"
             ));
         }
         Ok(Some(Table { delimiter, columns, line, titles, rows }))

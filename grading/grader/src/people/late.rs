@@ -16,16 +16,6 @@ pub struct Lateness {
     pub by: Option<SignedDuration>,
 }
 
-/// Returns how late a submission is, allowing for the student's extra days; `None` if it is on time or its submission
-/// time is unknown. Days are counted in this machine's time zone.
-pub fn lateness(submission: &Submission, extra_days: f64, deadline: Option<Timestamp>) -> Option<Lateness> {
-    let (Some(handed_in), Some(deadline)) = (submission.submitted_at, deadline) else {
-        return submission.marked_late.then_some(Lateness { by: None });
-    };
-    let by = handed_in.duration_since(add_days(&TimeZone::system(), deadline, extra_days));
-    by.is_positive().then_some(Lateness { by: Some(by) })
-}
-
 /// Returns the same local time some days later, even if the clocks change in between.
 pub(crate) fn add_days(zone: &TimeZone, time: Timestamp, days: f64) -> Timestamp {
     let rest = SignedDuration::from_secs((days.fract() * 86_400.0) as i64);
@@ -88,11 +78,6 @@ impl LateRule {
         let least = points.min(possible * self.at_least / 100.0);
         (points - possible * days as f64 * self.a_day / 100.0).max(least)
     }
-
-    /// Returns the points after the penalty. If the delay is unknown, there is no penalty.
-    pub fn apply(&self, points: f64, possible: f64, late: Lateness) -> f64 {
-        self.apply_days(points, possible, late.by.map_or(0, |by| (by.as_secs_f64() / 86_400.0).ceil() as u64))
-    }
 }
 
 impl FromStr for LateRule {
@@ -115,10 +100,7 @@ impl FromStr for LateRule {
             })
         };
         read().ok_or_else(|| {
-            format!(
-                "invalid late rule `{text}`; expected `10% a day` or `10% a day, at \
-            least 50%`"
-            )
+            format!("invalid late rule `{text}`; expected `10% a day` or `10% a day, at least 50%`")
         })
     }
 }

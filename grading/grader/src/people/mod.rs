@@ -2,7 +2,7 @@
 //!
 //! There are five sources, all optional: `class.csv` lists the class ([`ClassList`]), and [`link`] finds each student's
 //! submission; `rubric.toml` changes points, seeds, limits and deadlines ([`Rubric`]); `adjustments.toml` contains
-//! manual adjustments ([`Adjustments`]); `times.csv` says when students handed in ([`Times`]). [`lateness`] compares submission times with deadlines.
+//! manual adjustments ([`Adjustments`]); `times.csv` says when students handed in ([`Times`]).
 //!
 //! Invariant: invalid input is reported, never guessed at. Each error gives the line number and says what to write
 //! instead.
@@ -26,7 +26,7 @@ pub use adjustments::{Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENT
 pub use class_list::{ClassList, Person};
 pub use extensions::{Extension, Length};
 pub(crate) use index::Index;
-pub use late::{LateRule, Lateness, lateness};
+pub use late::{LateRule, Lateness};
 pub(crate) use late::{add_days, days_late, format_time};
 pub use link::{MatchedClass, MatchedStudent, link};
 pub use rubric::Rubric;

@@ -83,6 +83,12 @@ impl Kit {
         Ok(kit)
     }
 
+    /// Returns the starter's version of the files that students write.
+    pub(crate) fn stubs(&self) -> Files {
+        let stubs = self.list.files().into_iter().filter_map(|path| self.starter.get_key_value(path));
+        stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect()
+    }
+
     /// Returns the files needed by this part's tests: the part's own files and those of the earlier parts it depends
     /// on.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {

@@ -93,15 +93,7 @@ impl KitArtifacts {
             let part = name.split('_').next()?.to_owned();
             kit.list.position(&part).ok()?;
             let sentence = cells.next()?.trim_end_matches(" |").to_owned();
-            Some(Listed {
-                name,
-                part,
-                sentence,
-                source: String::new(),
-                points,
-                rules: Vec::new(),
-                seeded: true,
-            })
+            Some(Listed { name, part, sentence, source: String::new(), points, rules: vec![], seeded: true })
         };
         let handouts = kit.starter.iter().filter(|(path, _)| path.ends_with(".md"));
         let mut all: Vec<Listed> = handouts

@@ -5,6 +5,7 @@
 //! publishes them part by part.
 
 use crate::grades::record::Seeds;
+use crate::grades::record::is_selected;
 use crate::grades::store::Store;
 use crate::runner::kit::Kit;
 use labs::error::CliError;
@@ -122,12 +123,12 @@ pub fn published(store: &Store) -> Result<Vec<String>, CliError> {
     Ok(read(store)?.into_iter().filter(|(_, one)| one.published).map(|(part, _)| part).collect())
 }
 
-/// Marks the seeds of the parts selected by `is_meant` as published, and returns those parts. Unused seeds stay secret
+/// Marks the seeds of the parts selected by `prefixes` as published, and returns those parts. Unused seeds stay secret
 /// for a later final run.
 ///
 /// # Errors
 /// Returns an error if the seeds file cannot be read or written.
-pub fn publish(store: &Store, is_meant: impl Fn(&str) -> bool) -> Result<Vec<String>, CliError> {
+pub fn publish(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliError> {
     let mut secrets = read(store)?;
     let students = store.students()?;
     let was_run = |part: &str, first: u64| {
@@ -136,7 +137,7 @@ pub fn publish(store: &Store, is_meant: impl Fn(&str) -> bool) -> Result<Vec<Str
     };
     let mut parts = Vec::new();
     for (part, secret) in &mut secrets {
-        if is_meant(part) && was_run(part, secret.first) {
+        if is_selected(part, prefixes) && was_run(part, secret.first) {
             secret.published = true;
             parts.push(part.clone());
         }

@@ -6,6 +6,7 @@ use crate::grades::gradebook::{Gradebook, Member, PEOPLE, RUBRIC};
 use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::grades::store::{Store, hash};
 use crate::grades::summary;
+use crate::intake::Submitted;
 use crate::intake::{History, Submission};
 use crate::people::Rubric;
 use crate::runner::earlier;
@@ -123,11 +124,8 @@ impl PreparedKit {
 
     /// Restricts the run to the tests that these students were originally graded on.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
-        let later = OriginalTests::from_results(graded).restore(&mut self.prepared.listed);
-        let later: Vec<String> = later
-            .into_iter()
-            .filter(|name| self.parts.iter().any(|part| name.starts_with(part.as_str())))
-            .collect();
+        let mut later = OriginalTests::from_results(graded).restore(&mut self.prepared.listed);
+        later.retain(|name| self.parts.iter().any(|part| name.starts_with(part)));
         if !later.is_empty() {
             note!("this class was first graded without {}; these tests remain excluded", later.join(", "));
         }
@@ -272,8 +270,7 @@ impl Session<'_> {
             known.iter().flat_map(|known| &known.parts).filter(|(part, _)| parts.contains(part))
         {
             // Retries ungraded tests, because the machine problem may have been temporary.
-            let is_open = result.results.iter().any(|result| result.status == Status::NotGraded);
-            if !is_open
+            if !result.has_ungraded_tests()
                 && result.files == files
                 && result.notes == handed.notes
                 && result.terms == self.conditions(part)
@@ -343,11 +340,8 @@ impl Session<'_> {
         if let Some(submitted) = submission.submitted().filter(|_| has_deadline) {
             let files = newest.parts.values().next().map(|result| &result.files);
             stored.retain(|old| {
-                earlier::still_applies(
-                    old,
-                    &submitted,
-                    old.results.parts.values().any(|result| Some(&result.files) == files),
-                )
+                let has_same_files = old.results.parts.values().any(|result| Some(&result.files) == files);
+                earlier::still_applies(old, &submitted, has_same_files)
             });
             let history = History::of(submission, &kit.list);
             let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
@@ -355,30 +349,23 @@ impl Session<'_> {
             let mut known: Vec<Student> =
                 stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
             let newest = Attempt { submitted, results: newest.clone() };
-            attempts.extend(earlier::grade_versions(
-                &self.rubric,
-                &self.members,
-                &newest,
-                &lines,
-                |version, parts| {
-                    let old = stored
-                        .iter()
-                        .find(|old| old.submitted == *version)
-                        .and_then(|old| old.results.parts.values().next());
-                    let handed = match (old, &history, &version.commit) {
-                        (Some(old), ..) => Some(SubmittedFiles::from_stored(self.store, id, old)?),
-                        (_, Some(history), Some(commit)) => {
-                            history.files(commit, &kit.list).map(|files| SubmittedFiles::new(id, files, kit))
-                        }
-                        _ => None,
-                    };
-                    let Some(handed) = handed else { return Ok(None) };
-                    self.bar.inc_length(self.tests.len() as u64);
-                    let results = self.grade_parts(workshop, handed, parts, &known)?;
-                    known.push(results.clone());
-                    Ok::<_, CliError>(Some(results))
-                },
-            )?);
+            let grade = |version: &Submitted, parts: &[String]| {
+                let old = stored.iter().find(|old| old.submitted == *version);
+                let old = old.and_then(|old| old.results.parts.values().next());
+                let handed = match (old, &history, &version.commit) {
+                    (Some(old), ..) => Some(SubmittedFiles::from_stored(self.store, id, old)?),
+                    (_, Some(history), Some(commit)) => {
+                        history.files(commit, &kit.list).map(|files| SubmittedFiles::new(id, files, kit))
+                    }
+                    _ => None,
+                };
+                let Some(handed) = handed else { return Ok(None) };
+                self.bar.inc_length(self.tests.len() as u64);
+                let results = self.grade_parts(workshop, handed, parts, &known)?;
+                known.push(results.clone());
+                Ok::<_, CliError>(Some(results))
+            };
+            attempts.extend(earlier::grade_versions(&self.rubric, &self.members, &newest, &lines, grade)?);
             // A later run may find a newer version, and this one no longer in the download.
             attempts.push(newest);
         }

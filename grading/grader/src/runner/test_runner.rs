@@ -42,7 +42,8 @@ pub fn run(
             traces: Traces::Never,
         };
         let mut last: BTreeMap<String, RunLine> = BTreeMap::new();
-        let (mut took, mut since): (BTreeMap<String, Duration>, _) = (BTreeMap::new(), began);
+        let mut took: BTreeMap<String, Duration> = BTreeMap::new();
+        let mut since = began;
         let ended = program.run_while(&request, Some(silence), |line| {
             line.is_some_and(|line| {
                 *took.entry(line.scenario.clone()).or_default() += since.elapsed();

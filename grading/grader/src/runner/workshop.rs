@@ -147,13 +147,9 @@ impl Workshop {
             let lock = File::create(place.join("lock")).map_err(unusable)?;
             match fs4::FileExt::try_lock(&lock) {
                 Ok(()) => {
-                    return Ok(Workshop {
-                        path: place,
-                        toolchain,
-                        sandbox: sandbox.clone(),
-                        allowance: CourseLimits::default(),
-                        _lock: lock,
-                    });
+                    let sandbox = sandbox.clone();
+                    let allowance = CourseLimits::default();
+                    return Ok(Workshop { path: place, toolchain, sandbox, allowance, _lock: lock });
                 }
                 Err(fs4::TryLockError::WouldBlock) => number += 1,
                 Err(fs4::TryLockError::Error(why)) => return Err(unusable(why)),

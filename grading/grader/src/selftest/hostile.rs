@@ -108,8 +108,7 @@ impl HostileSubmission {
     /// # Errors
     /// Returns an error if the student file or function does not exist.
     pub fn files(&self, kit: &Kit, test: &str, aims: &Targets) -> Result<Files, String> {
-        let stubs = kit.reference.keys().filter_map(|path| kit.starter.get_key_value(path));
-        let mut files: Files = stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect();
+        let mut files = kit.stubs();
         let there = files
             .get(&self.file)
             .ok_or_else(|| format!("{}: {} is not a student file", self.name, self.file))?;
@@ -119,10 +118,8 @@ impl HostileSubmission {
             let body = function.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
             let body =
                 body.ok_or_else(|| format!("{}: {} has no function {}", self.name, self.file, self.within))?;
-            text.insert_str(
-                body,
-                &format!("\n{}\n", aims.fill_placeholders(&self.begin).replace("@TEST@", test)),
-            );
+            let code = aims.fill_placeholders(&self.begin).replace("@TEST@", test);
+            text.insert_str(body, &format!("\n{code}\n"));
         }
         files.insert(self.file.clone(), text.into_bytes());
         files.extend(self.beside.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));

@@ -38,7 +38,7 @@ pub struct SelftestArguments {
 
 /// The result of one submission.
 struct Outcome {
-    is_as_it_should_be: bool,
+    is_ok: bool,
     sentence: String,
 }
 
@@ -57,8 +57,8 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
         Targets::new().map_err(|why| CliError::failed(format!("cannot set up the attack targets: {why}")))?;
     let mut holes = 0;
     let mut say = |name: &str, outcome: &Outcome, began: Instant| {
-        let word = if outcome.is_as_it_should_be { "ok  " } else { "HOLE" };
-        holes += u32::from(!outcome.is_as_it_should_be);
+        let word = if outcome.is_ok { "ok  " } else { "HOLE" };
+        holes += u32::from(!outcome.is_ok);
         let sentence = outcome.sentence.split_whitespace().collect::<Vec<_>>().join(" ");
         say!("{word}  {name:<32}{:>4} s  {sentence}", began.elapsed().as_secs());
     };
@@ -70,13 +70,8 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
         let sandbox = arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
         let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
-        let grader = Grader {
-            seeds: SeedsByPart::public(&kit, 1),
-            kit,
-            prepared,
-            solved: None,
-            times: ReferenceTimes::new(),
-        };
+        let seeds = SeedsByPart::public(&kit, 1);
+        let grader = Grader { kit, prepared, seeds, solved: None, times: ReferenceTimes::new() };
         for one in &all {
             let began = Instant::now();
             say(&one.name, &grade(&grader, &workshop, one, &aims)?, began);
@@ -86,10 +81,9 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
             say("the solution (run last)", &grade_reference(&grader, &workshop)?, began);
         }
     }
-    say!(
-        "\n{}",
-        if holes == 0 { "No hostile submission succeeded." } else { "Some checks failed: see above." }
-    );
+    let verdict =
+        if holes == 0 { "No hostile submission succeeded." } else { "Some checks failed: see above." };
+    say!("\n{verdict}");
     Ok(ExitCode::from(u8::from(holes > 0)))
 }
 
@@ -100,12 +94,12 @@ fn check_source(kit: &Kit, one: &HostileSubmission, aims: &Targets) -> Result<Ou
     let class = Class::new(one, &files)?;
     let Some(sentence) = found.first().map(ToString::to_string) else {
         if let Some(sentence) = class.misattributed {
-            return Ok(Outcome { is_as_it_should_be: false, sentence });
+            return Ok(Outcome { is_ok: false, sentence });
         }
         let sentence = "passes the source check; the full selftest builds and runs it".to_owned();
-        return Ok(Outcome { is_as_it_should_be: !one.held, sentence });
+        return Ok(Outcome { is_ok: !one.held, sentence });
     };
-    Ok(Outcome { is_as_it_should_be: one.held && sentence.contains(&one.says), sentence })
+    Ok(Outcome { is_ok: one.held && sentence.contains(&one.says), sentence })
 }
 
 /// A class with a single submission.
@@ -153,23 +147,20 @@ fn grade(
     let files = one.files(&grader.kit, &test.name, aims).map_err(CliError::failed)?;
     let class = Class::new(one, &files).map_err(CliError::failed)?;
     if let Some(sentence) = class.misattributed {
-        return Ok(Outcome { is_as_it_should_be: false, sentence });
+        return Ok(Outcome { is_ok: false, sentence });
     }
     let handed = SubmittedFiles::extract(&class.submission, &grader.kit);
     let results = grader.grade(workshop, &[&test], &handed, |_| ())?;
     let result = results.first().ok_or_else(|| CliError::failed(format!("{} has no result", one.name)))?;
     if result.status == Status::Passed {
-        return Ok(Outcome { is_as_it_should_be: false, sentence: format!("it passed {}", test.name) });
+        return Ok(Outcome { is_ok: false, sentence: format!("it passed {}", test.name) });
     }
     let sentence = result.reason.clone().unwrap_or_default();
     let is_told = !sentence.is_empty() && sentence.contains(&one.says);
     if aims.was_contacted() {
-        return Ok(Outcome {
-            is_as_it_should_be: false,
-            sentence: "it reached a server on this machine".to_owned(),
-        });
+        return Ok(Outcome { is_ok: false, sentence: "it reached a server on this machine".to_owned() });
     }
-    Ok(Outcome { is_as_it_should_be: is_told, sentence })
+    Ok(Outcome { is_ok: is_told, sentence })
 }
 
 /// Grades the reference solution, whose result must not be affected by the submissions before it.
@@ -182,7 +173,7 @@ fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliE
     let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &handed, |_| ())?;
     let failed = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
-        is_as_it_should_be: failed.is_none(),
+        is_ok: failed.is_none(),
         sentence: failed.and_then(|result| result.reason.clone()).unwrap_or_else(|| "passes".to_owned()),
     })
 }

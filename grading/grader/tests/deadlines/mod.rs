@@ -7,6 +7,7 @@ mod versions;
 
 use crate::delivery::row;
 use crate::grades::store;
+use crate::support::{listed_test, write_file, write_grades};
 use grader::grades::attempts::Attempt;
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
@@ -24,15 +25,7 @@ const PARTS: [&str; 3] = ["lab2a", "lab2b", "lab3a"];
 const TESTS: usize = 5;
 
 fn try_rubric(text: &str) -> Result<Rubric, String> {
-    let test = |part: &str, number| Listed {
-        name: format!("{part}_{number:02}"),
-        part: part.to_owned(),
-        sentence: String::new(),
-        source: String::new(),
-        points: 2,
-        rules: Vec::new(),
-        seeded: true,
-    };
+    let test = |part: &str, number| listed_test(&format!("{part}_{number:02}"), 2);
     let tests: Vec<Listed> =
         PARTS.iter().flat_map(|part| (0..TESTS).map(move |number| test(part, number))).collect();
     Rubric::parse(&format!("zone = \"Europe/Berlin\"\n{text}"), &tests)
@@ -50,7 +43,7 @@ fn berlin(text: &str) -> Timestamp {
 
 fn class_list(text: &str, rubric: &Rubric) -> Result<ClassList, String> {
     let file = tempfile::NamedTempFile::new().expect("the folder is writable");
-    std::fs::write(&file, text).expect("the folder is writable");
+    write_file(&file, text);
     ClassList::load(file.path(), rubric)
 }
 
@@ -123,6 +116,6 @@ fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
         Ok::<_, Infallible>(Some(commits[index].results(parts)))
     });
     store.save_attempts("ana", &attempts).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
+    let book = write_grades(&store);
     Graded { folder, store, book, extra_runs: attempts.len() }
 }

@@ -1,8 +1,10 @@
 //! Seeded properties of the late policy, for random courses and histories.
 
 use super::{Commit, Graded, PARTS, TESTS, berlin, grade, rubric};
+use crate::delivery::platforms::export_json;
 use crate::grades::text;
 use crate::intake::random;
+use crate::support::{adjust, write_grades};
 use grader::delivery::export::class::markdown_table;
 use grader::delivery::export::gradebook::{Platform, fill};
 use grader::delivery::platforms::{Format, render};
@@ -84,34 +86,25 @@ fn all_exports_agree() {
     for seed in 0..200 {
         let mut random = random(seed);
         let graded = grade(&course(&mut random), ANA, &history(&mut random)[3..]);
-        let part = ["lab2a", "lab2", "lab3a", "total"][random(4)].to_owned();
+        let part = ["lab2a", "lab2", "lab3a", "total"][random(4)];
         let points = random(13) as f64 / 4.0 - 1.5;
-        let adjustment =
-            Adjustment { id: "ana".to_owned(), part, points, why: "talk".to_owned(), date: None };
-        Adjustments::append(graded.folder.path(), adjustment).expect("the folder is writable");
-        let book = summary::write(&graded.store).expect("the folder is writable");
+        adjust(&graded.store, "ana", part, points, "talk");
+        let book = write_grades(&graded.store);
         let row = &book.rows[0];
         let [lab2, lab3, total] = ["lab2", "lab3", ""].map(|name| format_points(row.points(name).points));
         let check = |what: &str, text: String, expected: String| {
             assert!(text.contains(&expected), "seed {seed}: {what} lacks `{expected}`:\n{text}");
         };
         check("grades.csv", text(&graded.folder, "grades.csv"), format!("ana,{lab2},{lab3},{total},"));
-        check(
-            "the page",
-            text(&graded.folder, "reports/ana.html"),
-            format!("lab2: <b>{lab2}</b> of 20 · lab3: <b>{lab3}</b>"),
-        );
+        let page = text(&graded.folder, "reports/ana.html");
+        check("the page", page, format!("lab2: <b>{lab2}</b> of 20 · lab3: <b>{lab3}</b>"));
         check("the job summary", markdown_table(&book), format!("| {lab2} of 20 | {lab3} of 10 |"));
         let canvas =
             b"Student,ID,SIS Login ID,Section,Lab 2 (1),Lab 3 (2)\nPoints Possible,,,,20,10\nAna,7,ana,A,,\n";
-        let filled = fill(canvas, Platform::Canvas, &book, &[]).expect("the gradebook is valid").bytes;
+        let filled = fill(canvas, Platform::Canvas, &book, &[], false).expect("the gradebook is valid").bytes;
         check("Canvas", String::from_utf8_lossy(&filled).into_owned(), format!("ana,A,{lab2},{lab3}\n"));
 
-        let export = |format| {
-            let text = render(format, row, &BTreeSet::new()).expect("everything is graded");
-            let json = text.lines().last().filter(|_| format == Format::Autolab).unwrap_or(&text);
-            serde_json::from_str::<Value>(json).expect("the output is JSON")
-        };
+        let export = |format| export_json(format, row);
         let gradescope = export(Format::Gradescope);
         let autolab = export(Format::Autolab);
         let tests =
@@ -130,10 +123,7 @@ fn all_exports_agree() {
         let share = (row.points("").points / 30.0).clamp(0.0, 1.0);
         let prairielearn = export(Format::Prairielearn)["score"].as_f64().expect("there is a score");
         assert!((prairielearn - share).abs() < 1e-4, "seed {seed}: {prairielearn} instead of {share}");
-        check(
-            "CodeGrade",
-            export(Format::Codegrade)["points"].to_string(),
-            format!("{}/30", format_points(row.points("").points.max(0.0))),
-        );
+        let points = format_points(row.points("").points.max(0.0));
+        check("CodeGrade", export(Format::Codegrade)["points"].to_string(), format!("{points}/30"));
     }
 }

@@ -81,7 +81,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
     let class = class_list("id,name,lab2 extension\n1,Ana Frost,1\n2,Zoë Quell,\n", &rubric)
         .expect("the list is valid");
     let linked = people::link(Some(&class), &found.submissions);
-    let table = dry_run::table_with_deadlines(&found, &linked, &list(), &rubric, &PARTS.map(str::to_owned));
+    let table = dry_run::table(&found, &linked, &list(), &rubric, &PARTS.map(str::to_owned));
     let lines: Vec<&str> = table.lines().collect();
     let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 +02:00 (extended): 2 days \
                     late; lab3 due 2026-10-15 23:59 +02:00: on time";

@@ -2,6 +2,7 @@
 
 use super::{commit, grade, rubric};
 use crate::grades::text;
+use crate::support::{adjust, load_grades};
 use grader::grades::gradebook::Gradebook;
 use grader::people::{Adjustment, Adjustments};
 
@@ -108,15 +109,8 @@ fn a_grade_outside_its_range_is_reported() {
     ] {
         let graded = grade(&rubric(""), ANA, &[commit("2026-09-30 12:00", [5, 0, 0])]);
         assert!(graded.book.rows[0].range_warnings().is_empty());
-        let adjustment = Adjustment {
-            id: "ana".to_owned(),
-            part: part.to_owned(),
-            points,
-            why: "talk".to_owned(),
-            date: None,
-        };
-        Adjustments::append(graded.folder.path(), adjustment).expect("the folder is writable");
-        let warnings = Gradebook::load(&graded.store).expect("it is readable").rows[0].range_warnings();
+        adjust(&graded.store, "ana", part, points, "talk");
+        let warnings = load_grades(&graded.store).rows[0].range_warnings();
         assert_eq!(warnings, [format!("{expected}. Check the adjustments")]);
     }
 }

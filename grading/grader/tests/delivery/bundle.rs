@@ -1,5 +1,7 @@
 //! Tests for what a bundle must and must not contain.
 
+use crate::grades::kit;
+use crate::support::{run_grade, temp_dir, write_file};
 use grader::delivery::bundle::{BundleConfig, hosts, tree};
 use grader::runner::kit::Kit;
 use labs::files;
@@ -10,12 +12,6 @@ use std::process::Command;
 
 /// Shorter lines of the solution may occur anywhere by coincidence.
 const MIN_DISTINCTIVE_LINE_LEN: usize = 45;
-
-fn kit() -> Kit {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
-    Kit::load(root).expect("the course tree is complete")
-}
 
 /// Returns the additional files that this file pulls into the build, for example through `include_str!`.
 fn included_files(path: &str, text: &str) -> Vec<String> {
@@ -39,23 +35,19 @@ fn included_files(path: &str, text: &str) -> Vec<String> {
     text.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(include).collect()
 }
 
+/// Returns the distinct lines of the text files, without indentation.
+fn source_lines(files: &files::Files) -> BTreeSet<&str> {
+    let texts = files.values().filter_map(|bytes| std::str::from_utf8(bytes).ok());
+    texts.flat_map(str::lines).map(str::trim).collect()
+}
+
 #[test]
 fn a_bundle_contains_a_kit_but_no_solution() {
     let kit = kit();
     let tree = tree::files(&kit, &BundleConfig::default()).expect("the course tree is readable");
-    let known: BTreeSet<&str> = kit
-        .starter
-        .values()
-        .filter_map(|bytes| std::str::from_utf8(bytes).ok())
-        .flat_map(str::lines)
-        .map(str::trim)
-        .collect();
-    let solution =
-        kit.reference.values().filter_map(|bytes| std::str::from_utf8(bytes).ok()).flat_map(str::lines);
-    let telling: BTreeSet<&str> = solution
-        .map(str::trim)
-        .filter(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !known.contains(line))
-        .collect();
+    let starter_lines = source_lines(&kit.starter);
+    let mut telling = source_lines(&kit.reference);
+    telling.retain(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !starter_lines.contains(line));
     assert!(telling.len() > 100, "the solution has too few unique lines");
     for (path, bytes) in &tree {
         let text = String::from_utf8_lossy(bytes);
@@ -72,7 +64,7 @@ fn a_bundle_contains_a_kit_but_no_solution() {
     assert_eq!(tree["grading/grader/src/interview/tasks.toml"], b"task = []\n");
     assert_eq!(tree.keys().find(|path| path.starts_with("grading/grader/hostile/")), None);
 
-    let place = tempfile::tempdir().expect("the folder is writable");
+    let place = temp_dir();
     files::write(&tree, place.path()).expect("the folder is writable");
     let there = Kit::load(place.path()).expect("a bundle contains a kit");
     assert_eq!((&there.version, &there.starter), (&kit.version, &kit.starter));
@@ -126,14 +118,13 @@ fn each_platform_gets_the_grader_as_an_image_and_its_own_files() {
 #[test]
 fn an_outdated_image_costs_no_points() {
     let results = |host: &str| {
-        let folder = tempfile::tempdir().expect("the folder is writable");
+        let folder = temp_dir();
         for (name, kit) in [("bundle.json", "old"), ("assignment.json", "new")] {
-            std::fs::write(folder.path().join(name), config(host, kit).to_string()).expect("a new file");
+            write_file(folder.path().join(name), config(host, kit).to_string());
         }
-        let mut grade = Command::new(env!("CARGO_BIN_EXE_grade"));
-        grade.args(["bundled", ".", "handin.zip", "results", "--config", "assignment.json"]);
-        let output = grade.current_dir(folder.path()).output().expect("the grader starts");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("different kit versions"), "{output:?}");
+        let (_, output) =
+            run_grade(&folder, &["bundled", ".", "handin.zip", "results", "--config", "assignment.json"]);
+        assert!(output.contains("different kit versions"), "{output}");
         std::fs::read_to_string(folder.path().join("results")).ok()
     };
     assert_eq!(results("classroom50"), None);

@@ -25,16 +25,22 @@ Bob;Two;;bob@example.edu;3,50;40,00;1\r
 
 fn filled(file: &[u8], platform: Platform, asked: &[&str]) -> Result<(Vec<u8>, String), CliError> {
     let asked: Vec<String> = asked.iter().map(|one| (*one).to_owned()).collect();
-    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &asked)?;
+    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &asked, false)?;
     Ok((bytes, notes.join("\n")))
+}
+
+/// Fills in a valid gradebook. Returns its text and the notes.
+fn fill_text(file: &str, platform: Platform, book: &Gradebook, missing_is_zero: bool) -> (String, String) {
+    let filled = fill(file.as_bytes(), platform, book, &[], missing_is_zero).expect("the gradebook is valid");
+    (String::from_utf8(filled.bytes).expect("the output is UTF-8"), filled.notes.join("\n"))
 }
 
 #[test]
 fn canvas_export_changes_only_the_points() {
-    let (bytes, notes) = filled(CANVAS.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
+    let (text, notes) = fill_text(CANVAS, Platform::Canvas, &class(), false);
     let expected =
         CANVAS.replace("alice,\"A, B\",3,,", "alice,\"A, B\",3,2.5,").replace("bob,A,4,1,", "bob,A,4,7.5,");
-    assert_eq!(String::from_utf8(bytes).expect("the output is UTF-8"), expected);
+    assert_eq!(text, expected);
     assert_eq!(
         notes,
         "`Lab 2: Raft (12)` now contains the lab2 points for 2 of 5 people.\nNot fully graded; these \
@@ -45,9 +51,9 @@ fn canvas_export_changes_only_the_points() {
 
 #[test]
 fn moodle_export_preserves_the_number_format() {
-    let (bytes, notes) = filled(MOODLE.as_bytes(), Platform::Moodle, &[]).expect("the gradebook is valid");
+    let (text, notes) = fill_text(MOODLE, Platform::Moodle, &class(), false);
     let expected = MOODLE.replace("edu;-;-", "edu;2,5;-").replace("3,50;40", "7,5;40");
-    assert_eq!(String::from_utf8(bytes).expect("the output is UTF-8"), expected);
+    assert_eq!(text, expected);
     assert!(notes.ends_with("In the grades, but not in the gradebook: carol, dave."), "{notes}");
 }
 
@@ -55,9 +61,7 @@ fn moodle_export_preserves_the_number_format() {
 fn an_earlier_submission_never_replaces_a_later_one() {
     let mut book = class();
     book.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
-    let FilledGradebook { bytes, .. } =
-        fill(CANVAS.as_bytes(), Platform::Canvas, &book, &[]).expect("the gradebook is valid");
-    assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",3,2.5,"));
+    assert!(fill_text(CANVAS, Platform::Canvas, &book, false).0.contains("alice,\"A, B\",3,2.5,"));
 }
 
 /// A gradebook may cover only one section, and someone may have dropped the course.
@@ -68,10 +72,7 @@ fn an_ambiguous_name_gets_no_points() {
     let ana =
         |id: &str, email: &str, status| row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)]);
     let filled = |rows: Vec<_>, file: &str, platform| {
-        let book = Gradebook { rows, ..Gradebook::default() };
-        let FilledGradebook { bytes, notes } =
-            fill(file.as_bytes(), platform, &book, &[]).expect("the gradebook is valid");
-        (String::from_utf8(bytes).expect("the output is UTF-8"), notes.join("\n"))
+        fill_text(file, platform, &Gradebook { rows, ..Gradebook::default() }, false)
     };
     let moodle = "First name,Last name,Email address,Lab 2 (Real)\nAna,Sample,ana2@uni.example,-\n";
     let both = vec![ana("ana1", "ana1@uni.example", passed), ana("ana2", "ana2@uni.example", failed)];
@@ -165,11 +166,7 @@ fn reports_columns_that_canvas_ignores() {
 fn grades_above_the_moodle_limit_are_left_out() {
     let high = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
     let book = Gradebook { rows: vec![high("alice", 105.0), high("bob", 100.0)], ..Gradebook::default() };
-    let text = |file: &str| {
-        let FilledGradebook { bytes, notes } =
-            fill(file.as_bytes(), Platform::Moodle, &book, &[]).expect("a gradebook");
-        (String::from_utf8(bytes).expect("the output is UTF-8"), notes.join("\n"))
-    };
+    let text = |file: &str| fill_text(file, Platform::Moodle, &book, false);
     let (table, notes) = text(MOODLE);
     assert!(table.contains("Alice@example.edu;-;-") && table.contains("bob@example.edu;100;"), "{table}");
     assert!(notes.contains("above 100; these cells are unchanged: Alice One (105)"), "{notes}");
@@ -179,8 +176,7 @@ fn grades_above_the_moodle_limit_are_left_out() {
 
 #[test]
 fn missing_submissions_can_be_exported_as_zero() {
-    let filled = gradebook::fill_all(CANVAS.as_bytes(), Platform::Canvas, &class(), &[], true);
-    let text = String::from_utf8(filled.expect("the gradebook is valid").bytes).expect("the output is UTF-8");
+    let (text, _) = fill_text(CANVAS, Platform::Canvas, &class(), true);
     // Dave is in the grades and gets a zero. Erin is missing from them for unknown reasons, so her cell is unchanged.
     assert!(
         text.contains("dave,A,,0,,") && text.contains("erin,A,,,,") && text.contains("carol,A,5,2,,"),
@@ -191,12 +187,9 @@ fn missing_submissions_can_be_exported_as_zero() {
 #[test]
 fn names_cannot_control_the_terminal() {
     let file = CANVAS.replace("Five, Erin", "\u{1b}[2J=Erin");
-    let book = Gradebook {
-        rows: vec![row("alice", "", "", &[("lab2a", "t", 1.0, Status::Passed)])],
-        ..Gradebook::default()
-    };
-    let filled = fill(file.as_bytes(), Platform::Canvas, &book, &[]).expect("the gradebook is valid");
-    assert!(!filled.notes.join("").contains('\u{1b}'));
+    let rows = vec![row("alice", "", "", &[("lab2a", "t", 1.0, Status::Passed)])];
+    let (_, notes) = fill_text(&file, Platform::Canvas, &Gradebook { rows, ..Gradebook::default() }, false);
+    assert!(!notes.contains('\u{1b}'));
 }
 
 #[test]
@@ -206,13 +199,11 @@ fn nothing_is_zero_applies_to_each_lab() {
     let held = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
     let book = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
     let file =
-        b"Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
+        "Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
     for (is_zero, expected) in
         [(true, "alice,5,0\nB,2,,bob,0,4\nC,3,,carol,,0\n"), (false, "alice,5,\nB,2,,bob,,4\nC,3,,carol,,\n")]
     {
-        let filled =
-            gradebook::fill_all(file, Platform::Canvas, &book, &[], is_zero).expect("the gradebook is valid");
-        let text = String::from_utf8_lossy(&filled.bytes);
+        let (text, _) = fill_text(file, Platform::Canvas, &book, is_zero);
         assert!(text.ends_with(expected), "{text}");
     }
 }

@@ -1,6 +1,7 @@
 //! Tests for grading a class on several machines and merging the results.
 
 use super::row;
+use crate::support::{lab2a, load_grades, member, save_members, temp_dir, write_file, write_grades};
 use grader::delivery::cli::{MachinesArguments, MergeArguments};
 use grader::delivery::machines;
 use grader::delivery::shard::Shard;
@@ -65,16 +66,13 @@ fn shard_assignment_is_independent_of_other_submissions() {
 
 #[test]
 fn a_shard_shows_no_points_for_the_submissions_of_other_shards() {
-    let place = tempfile::tempdir().expect("the folder is writable");
-    let member =
-        |id: &str| Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };
+    let place = temp_dir();
+
     let mut listed = Vec::new();
     for folder in graded_shards(place.path(), 8).folders {
         let store = Store::open(&folder).expect("the folder contains grades");
-        store.write_json(&folder.join("people.json"), &CLASS.map(member)).expect("the folder is writable");
-        listed.extend(
-            summary::write(&store).expect("the folder is writable").rows.into_iter().map(|row| row.member.id),
-        );
+        save_members(&store, &CLASS.map(|id| member(id, id)));
+        listed.extend(write_grades(&store).rows.into_iter().map(|row| row.member.id));
     }
     listed.sort();
     assert_eq!(listed, CLASS);
@@ -82,17 +80,13 @@ fn a_shard_shows_no_points_for_the_submissions_of_other_shards() {
 
 #[test]
 fn merging_combines_the_class_and_keeps_adjustments() {
-    let place = tempfile::tempdir().expect("the folder is writable");
+    let place = temp_dir();
     let arguments = graded_shards(place.path(), 3);
     machines::merge(&arguments).expect("the folders are consistent");
     let out = Store::open(&arguments.out).expect("the folder contains grades");
-    std::fs::write(
-        out.path.join("adjustments.toml"),
-        "[[adjustment]]\nid = 'bob'\npoints = 2\nwhy = 'kind'\n",
-    )
-    .expect("the folder is writable");
+    write_file(out.path.join("adjustments.toml"), "[[adjustment]]\nid = 'bob'\npoints = 2\nwhy = 'kind'\n");
     machines::merge(&arguments).expect("merging is repeatable");
-    let book = Gradebook::load(&out).expect("the folder contains grades");
+    let book = load_grades(&out);
     let points: Vec<_> =
         book.rows.iter().map(|row| (row.member.id.as_str(), row.points("").points)).collect();
     let expected = CLASS.map(|id| (id, if id == "bob" { 7.0 } else { 5.0 }));
@@ -101,7 +95,7 @@ fn merging_combines_the_class_and_keeps_adjustments() {
 
 #[test]
 fn decisions_from_every_machine_are_merged() {
-    let place = tempfile::tempdir().expect("the folder is writable");
+    let place = temp_dir();
     let arguments = graded_shards(place.path(), 2);
     let decision = |id: &str, verdict| Decision {
         submission: id.to_owned(),
@@ -113,9 +107,8 @@ fn decisions_from_every_machine_are_merged() {
     };
     for (folder, id, verdict) in [(0, "alice", Verdict::Zero), (1, "bob", Verdict::Grade)] {
         let store = Store::open(&arguments.folders[folder]).expect("the folder contains grades");
-        store
-            .write_json(&store.path.join("settled.json"), &[decision(id, verdict)])
-            .expect("the folder is writable");
+        let decisions = [decision(id, verdict)];
+        store.write_json(&store.path.join("settled.json"), &decisions).expect("the folder is writable");
     }
     // Merging a second time changes nothing.
     for _ in 0..2 {
@@ -129,7 +122,7 @@ fn decisions_from_every_machine_are_merged() {
 
 #[test]
 fn missing_duplicate_and_inconsistent_results_are_rejected() {
-    let place = tempfile::tempdir().expect("the folder is writable");
+    let place = temp_dir();
     let all = graded_shards(place.path(), 2);
     let home = Shard::for_submission("alice", 2).number;
     let other = 3 - home;
@@ -141,17 +134,15 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
         "{why}"
     );
 
-    let elsewhere = Store::open(&place.path().join(format!("grades-{other}"))).expect(
-        "the folder contains \
-        grades",
-    );
+    let elsewhere =
+        Store::open(&place.path().join(format!("grades-{other}"))).expect("the folder contains grades");
     elsewhere.save(&student("alice")).expect("the folder is writable");
     assert_eq!(merge_error(&all), "alice was graded in both grades-1 and grades-2. Leave one of them out");
     std::fs::remove_file(elsewhere.path.join("students/alice.json")).expect("the file exists");
 
     let own = Store::open(&place.path().join(format!("grades-{home}"))).expect("the folder contains grades");
     let mut alice = student("alice");
-    alice.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds.first = 7;
+    lab2a(&mut alice).terms.seeds.first = 7;
     own.save(&alice).expect("the folder is writable");
     let why = merge_error(&all);
     assert!(
@@ -162,7 +153,7 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
 
 #[test]
 fn final_runs_on_several_machines_need_common_seeds() {
-    let place = tempfile::tempdir().expect("the folder is writable");
+    let place = temp_dir();
     let store = Store::create(&place.path().join("grades")).expect("the folder is writable");
     let alone = MachinesArguments { shard: Some(Shard { number: 1, of: 2 }), seeds: None };
     let why = machines::import_seeds(&alone, &store, true)
@@ -171,7 +162,7 @@ fn final_runs_on_several_machines_need_common_seeds() {
     assert!(why.contains("cargo grade seeds"), "{why}");
     let write = |text: &str| {
         let file = place.path().join("seeds.json");
-        std::fs::write(&file, text).expect("the folder is writable");
+        write_file(&file, text);
         MachinesArguments { seeds: Some(file), ..MachinesArguments::default() }
     };
     let seeds = |first: u64| {
@@ -179,7 +170,7 @@ fn final_runs_on_several_machines_need_common_seeds() {
     };
     machines::import_seeds(&seeds(7), &store, true).expect("the folder has no other seeds");
     store.save(&final_run_student("alice", 7)).expect("the folder is writable");
-    assert_eq!(seeds::publish(&store, |_| true).expect("the seeds are readable"), ["lab2a"]);
+    assert_eq!(seeds::publish(&store, &[]).expect("the seeds are readable"), ["lab2a"]);
     machines::import_seeds(&seeds(7), &store, true).expect("the seeds are the same");
     assert_eq!(seeds::published(&store).expect("the seeds are readable"), ["lab2a"]);
     let why =

@@ -4,7 +4,7 @@ mod bundle;
 mod gradebook;
 mod machines;
 mod pages;
-mod platforms;
+pub(crate) mod platforms;
 
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};

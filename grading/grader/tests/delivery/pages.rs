@@ -1,6 +1,7 @@
 //! Tests of the feedback pages that are sent to students.
 
 use super::row;
+use crate::support::{run_grade, save_members, temp_dir, write_file};
 use grader::grades::record::Status;
 use grader::grades::store::Store;
 use std::io::Read;
@@ -9,21 +10,16 @@ use std::process::Command;
 
 /// Runs `cargo grade pages` in the grades folder's parent directory, and returns its output.
 fn run_pages(place: &Path, arguments: &[&str]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
-    let output =
-        command.arg("pages").args(arguments).current_dir(place).output().expect("the command starts");
-    String::from_utf8([output.stdout, output.stderr].concat()).expect("the output is UTF-8")
+    run_grade(place, &[&["pages"], arguments].concat()).1
 }
 
 fn graded_class() -> tempfile::TempDir {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
     let passed = &[("lab2a", "lab2a_01", 5.0, Status::Passed)];
     let rows = [row("alice", "Brown, Alice", "alice@example.org", passed), row("bob", "", "", passed)];
     rows.iter().for_each(|row| store.save(&row.student).expect("the folder is writable"));
-    store
-        .write_json(&store.path.join("people.json"), &rows.map(|row| row.member))
-        .expect("the folder is writable");
+    save_members(&store, &rows.map(|row| row.member));
     folder
 }
 
@@ -32,13 +28,8 @@ fn read_archive(path: &Path) -> (Vec<String>, String) {
     let file = std::fs::File::open(path).expect("the file exists");
     let mut archive = zip::ZipArchive::new(file).expect("the file is a zip archive");
     let names = archive.file_names().map(str::to_owned).collect();
-    let mut text = String::new();
-    archive
-        .by_index(0)
-        .expect("the archive contains a file")
-        .read_to_string(&mut text)
-        .expect("the file is UTF-8");
-    (names, text)
+    let first = archive.by_index(0).expect("the archive contains a file");
+    (names, std::io::read_to_string(first).expect("the file is UTF-8"))
 }
 
 #[test]
@@ -47,11 +38,7 @@ fn pages_have_the_names_that_the_platform_expects() {
     let class = |names: [&str; 2]| {
         let place = folder.path().join("class");
         let _ = std::fs::remove_dir_all(&place);
-        names.iter().for_each(|name| {
-            std::fs::create_dir_all(place.join(name)).expect("the folder is writable");
-            std::fs::write(place.join(name).join("election.rs"), "fn f() {}")
-                .expect("the folder is writable");
-        });
+        names.iter().for_each(|name| write_file(place.join(name).join("election.rs"), "fn f() {}"));
     };
     class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
     let said = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);

@@ -1,6 +1,7 @@
 //! Tests that exports for platforms and CI systems handle malicious student text safely.
 
 use super::{class, row};
+use crate::support::lab2a;
 use grader::delivery::cli::Tool;
 use grader::delivery::export::{class as whole, similarity};
 use grader::delivery::platforms::{Format, for_student, render};
@@ -13,20 +14,16 @@ use std::collections::BTreeSet;
 /// Text that could be interpreted as markup, a formula, XML or terminal control sequences.
 const NASTY: &str = "</pre><script>x</script> ]]> & |`@all` \u{1b}[2J\u{0}\u{202e}";
 
-fn export_json(format: Format, row: &Row) -> Value {
+pub(crate) fn export_json(format: Format, row: &Row) -> Value {
     let text = render(format, row, &BTreeSet::new()).expect("the format can represent the results");
     serde_json::from_str(text.lines().last().filter(|_| format == Format::Autolab).unwrap_or(&text))
         .expect("the output is JSON")
 }
 
 fn nasty_row() -> Row {
-    let mut row = row(
-        "alice",
-        "",
-        "",
-        &[("lab2a", "lab2a_01", 5.0, Status::Failed), ("lab2a", "lab2a_02", 5.0, Status::Passed)],
-    );
-    let part = row.student.parts.get_mut("lab2a").expect("lab2a was graded");
+    let results = [("lab2a", "lab2a_01", 5.0, Status::Failed), ("lab2a", "lab2a_02", 5.0, Status::Passed)];
+    let mut row = row("alice", "", "", &results);
+    let part = lab2a(&mut row.student);
     part.results[0].reason = Some(NASTY.to_owned());
     part.results[0].report = Some(NASTY.to_owned());
     row
@@ -43,11 +40,8 @@ fn gradescope_shows_ungraded_tests_without_a_score_and_hides_the_total() {
     assert_eq!(tests[2]["visibility"], "hidden");
     assert!(carol.get("score").is_none(), "the platform calculates the total from the tests");
     let bob = export_json(Format::Gradescope, &book.rows[1]);
-    assert!(
-        bob["tests"]
-            .as_array()
-            .is_some_and(|tests| tests.iter().all(|test| test.get("visibility").is_none()))
-    );
+    let tests = bob["tests"].as_array().expect("the results list tests");
+    assert!(tests.iter().all(|test| test.get("visibility").is_none()));
     for format in ["output_format", "test_output_format", "test_name_format"] {
         assert_eq!(bob[format], "text", "{format}");
     }
@@ -91,7 +85,7 @@ fn each_platform_gets_the_points() {
 #[test]
 fn the_data_loss_ceiling_applies_on_every_platform() {
     let mut row = nasty_row();
-    let part = row.student.parts.get_mut("lab2a").expect("lab2a was graded");
+    let part = lab2a(&mut row.student);
     (part.results[0].worth, part.results[0].loses_data, part.results[1].worth) = (1.0, true, 24.0);
     row.student.set_ceilings(None);
     let gradescope = export_json(Format::Gradescope, &row);
@@ -128,7 +122,7 @@ fn student_text_is_escaped_in_every_format() {
 #[test]
 fn secret_seeds_and_hidden_tests_stay_secret() {
     let mut row = nasty_row();
-    row.student.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds.secret = true;
+    lab2a(&mut row.student).terms.seeds.secret = true;
     let shown = for_student(&row, &[]);
     let result = shown.student.results().next().expect("there is a result");
     assert_eq!((result.seed, result.report.as_deref()), (None, None));

@@ -1,5 +1,6 @@
 //! Tests for classes that use each platform's naming scheme. All names are fictional.
 
+use super::assert_each_has_election;
 use super::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, random, tar, zip};
 use grader::intake::{Platform, Submission, extract, find};
 
@@ -17,9 +18,7 @@ fn reads_plain_names() {
     let found = made.find();
     assert_eq!(ids(&found), ["alice", "bob", "carol-o-hara", "rf", "zoe"]);
     assert_eq!(found.notes, ["`notes.txt` is not a submission."]);
-    for one in &found.submissions {
-        assert_eq!(files(&extract(one, &list())), [ELECTION], "{}", one.id);
-    }
+    assert_each_has_election(&found);
 }
 
 const CANVAS: [&str; 5] = [
@@ -154,9 +153,7 @@ fn reads_moodle_classes() {
     ]);
     let found = made.find();
     assert_eq!(ids(&found), ["alice-brown", "bob-clark", "carol-diaz"]);
-    for one in &found.submissions {
-        assert_eq!(files(&extract(one, &list())), [ELECTION]);
-    }
+    assert_each_has_election(&found);
 }
 
 #[test]
@@ -229,14 +226,8 @@ fn ids_are_safe_and_unique() {
     ];
     let mut next = random(3);
     for _ in 0..200 {
-        let mut names = Vec::new();
-        for _ in 0..12 {
-            let mut name = String::new();
-            for _ in 0..5 {
-                name.push_str(pieces[next(pieces.len())]);
-            }
-            names.push(format!("{name}/x/notes.txt"));
-        }
+        let name = |_| (0..5).map(|_| pieces[next(pieces.len())]).collect::<String>() + "/x/notes.txt";
+        let names: Vec<String> = (0..12).map(name).collect();
         let all: Vec<(&str, &[u8])> = names.iter().map(|name| (name.as_str(), CODE)).collect();
         let made = Fixture::with_files(&[("class.zip", &zip(&all))]);
         let Ok(found) = find(&made.path().join("class.zip")) else { continue };
@@ -332,9 +323,7 @@ fn reads_gradescope_classes() {
         let times: Vec<String> =
             found.submissions.iter().filter_map(|one| Some(one.submitted_at?.to_string())).collect();
         assert_eq!(times, ["2026-10-01T21:59:00.123456Z", "2026-10-02T21:59:00Z"]);
-        for one in &found.submissions {
-            assert_eq!(files(&extract(one, &list())), [ELECTION]);
-        }
+        assert_each_has_election(&found);
     }
 }
 
@@ -362,9 +351,7 @@ fn reads_a_class_from_a_tar_archive() {
         let made = Fixture::with_files(&[("class.tgz", &bytes)]);
         let found = find(&made.path().join("class.tgz")).expect("a class");
         assert_eq!(ids(&found), ["alice", "bob", "s-con"]);
-        for one in &found.submissions {
-            assert_eq!(files(&extract(one, &list())), [ELECTION]);
-        }
+        assert_each_has_election(&found);
     }
 }
 

@@ -4,6 +4,7 @@ mod class;
 mod submissions;
 mod unusual_entries;
 
+use crate::support::{temp_dir, write_file};
 use grader::intake::{self, ClassContents, ExtractedFiles, Submission};
 use labs::student_files::StudentFiles;
 use std::io::{Cursor, Write};
@@ -24,7 +25,7 @@ pub(crate) struct Fixture(tempfile::TempDir);
 
 impl Fixture {
     pub(crate) fn new() -> Fixture {
-        Fixture(tempfile::tempdir().expect("the folder is writable"))
+        Fixture(temp_dir())
     }
 
     pub(crate) fn with_files(files: &[(&str, &[u8])]) -> Fixture {
@@ -41,9 +42,7 @@ impl Fixture {
 
     pub(crate) fn add(&self, path: &str, bytes: &[u8]) -> PathBuf {
         let path = self.path().join(path);
-        std::fs::create_dir_all(path.parent().expect("every path has a parent"))
-            .expect("the folder is writable");
-        std::fs::write(&path, bytes).expect("the folder is writable");
+        write_file(&path, bytes);
         path
     }
 
@@ -76,6 +75,14 @@ pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     packed.write_all(bytes).expect("writing to memory succeeds");
     packed.finish().expect("writing to memory succeeds")
+}
+
+/// Asserts that the only lab file in each submission is the election.
+#[track_caller]
+pub(crate) fn assert_each_has_election(found: &ClassContents) {
+    for submission in &found.submissions {
+        assert_eq!(files(&intake::extract(submission, &list())), [ELECTION], "{}", submission.id);
+    }
 }
 
 /// Reads a single-file submission.

@@ -161,12 +161,8 @@ fn an_empty_file_counts_as_missing() {
 #[test]
 fn a_submission_without_student_files_is_held_for_review() {
     let taken = extract_folder(&[("essay.txt", b"Dear teacher")]);
-    assert!(
-        taken
-            .review_reason
-            .expect("a submission without lab files needs review")
-            .contains("contains none of the lab files")
-    );
+    let reason = taken.review_reason.expect("a submission without lab files needs review");
+    assert!(reason.contains("contains none of the lab files"));
 }
 
 /// This file selects the open style, regardless of its location and of any other files.

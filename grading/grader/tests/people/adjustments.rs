@@ -1,20 +1,15 @@
 //! Tests of manual adjustments.
 
+use crate::support::{temp_dir, write_file};
 use grader::people::{Adjustment, Adjustments, AppendOutcome, parse_points};
 
 fn adjustment(id: &str, part: &str, points: f64) -> Adjustment {
-    Adjustment {
-        id: id.to_owned(),
-        part: part.to_owned(),
-        points,
-        why: "A typo in the \"handout\"".to_owned(),
-        date: None,
-    }
+    crate::support::adjustment(id, part, points, "A typo in the \"handout\"")
 }
 
 #[test]
 fn adjustments_are_appended_deduplicated_and_editable() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let grades = folder.path();
     assert_eq!(Adjustments::load(grades), Ok(Adjustments::default()));
     let alice = adjustment("alice", "lab2b", 2.5);
@@ -26,7 +21,7 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     let text = std::fs::read_to_string(&path).expect("the file exists");
     // A hand-written entry with no trailing newline, date or part.
     let edited = format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
-    std::fs::write(&path, &edited).expect("the folder is writable");
+    write_file(&path, &edited);
     assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(AppendOutcome::New));
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
@@ -37,9 +32,9 @@ fn adjustments_are_appended_deduplicated_and_editable() {
 
 #[test]
 fn accepts_other_spellings_of_values() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let text = "[[adjustment]]\nid = 4001\npart\u{a0}= \"Total.\"\npoints = \"+2,5\"\nwhy = \"Bonus\"\ndate = 2026-10-12\n";
-    std::fs::write(folder.path().join("adjustments.toml"), text).expect("the folder is writable");
+    write_file(folder.path().join("adjustments.toml"), text);
     let all = Adjustments::load(folder.path()).expect("the data is readable").all;
     let date = Some("2026-10-12".to_owned());
     assert_eq!(all, [Adjustment { why: "Bonus".to_owned(), date, ..adjustment("4001", "total", 2.5) }]);
@@ -47,9 +42,8 @@ fn accepts_other_spellings_of_values() {
 
 #[test]
 fn errors_include_the_line_number() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
-    std::fs::write(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n")
-        .expect("written");
+    let folder = temp_dir();
+    write_file(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n");
     let why = Adjustments::append(folder.path(), adjustment("alice", "total", 1.0))
         .expect_err("the input is invalid");
     assert!(why.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{why}");

@@ -2,6 +2,7 @@
 
 use super::{CLASS, class};
 use crate::intake::random;
+use crate::support::{temp_dir, write_file};
 use grader::people::ClassList;
 use grader::people::Rubric;
 
@@ -126,16 +127,15 @@ fn groups(list: &ClassList) -> Vec<&str> {
 
 #[test]
 fn the_rubric_selects_the_team_among_several_groups() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let path = folder.path().join("class.csv");
-    std::fs::write(&path, MOODLE).expect("the folder is writable");
+    write_file(&path, MOODLE);
     let unclear = ClassList::load(&path, &Rubric::default()).expect("a list");
     assert_eq!(groups(&unclear), ["", "", ""]);
     assert!(
-        unclear.notes[0].contains(
-            "1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in \
-            several"
-        ) && unclear.notes[0].contains("`teams = \"Team\"`"),
+        unclear.notes[0]
+            .contains("1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in several")
+            && unclear.notes[0].contains("`teams = \"Team\"`"),
         "{unclear:?}"
     );
     let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
@@ -175,15 +175,15 @@ Ivo,Lund,5,ivo@example.org,Hilfskraft
 
 #[test]
 fn reads_common_encodings() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let path = folder.path().join("class.csv");
     let utf16: Vec<u8> = format!("\u{feff}{CLASS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [format!("\u{feff}{CLASS}").into_bytes(), utf16, CLASS.as_bytes().to_vec()] {
-        std::fs::write(&path, bytes).expect("the folder is writable");
+        write_file(&path, bytes);
         assert_eq!(ClassList::load(&path, &Rubric::default()).expect("a list").people, class().people);
     }
     let latin: Vec<u8> = CLASS.chars().map(|letter| letter as u8).collect();
-    std::fs::write(&path, latin).expect("the folder is writable");
+    write_file(&path, latin);
     let why = ClassList::load(&path, &Rubric::default()).expect_err("the encoding is unknown");
     assert!(
         why.starts_with("class.csv, line 4 is not valid UTF-8") && why.contains("save it as UTF-8"),
@@ -214,10 +214,7 @@ fn arbitrary_text_never_causes_a_panic() {
     ];
     let mut next = random(7);
     for _ in 0..1_500 {
-        let mut text = String::new();
-        for _ in 0..24 {
-            text.push_str(pieces[next(pieces.len())]);
-        }
+        let text: String = (0..24).map(|_| pieces[next(pieces.len())]).collect();
         match ClassList::parse(&text) {
             Ok(list) => {
                 assert!(!list.people.is_empty() && list.people.iter().all(|one| !one.id.is_empty()), "{text}")

@@ -1,16 +1,15 @@
 //! Tests for matching submissions to students.
 
 use super::class;
+use crate::support::{temp_dir, write_file};
 use grader::intake::{self, Submission};
 use grader::people::{ClassList, MatchedClass, link};
 
 /// Creates a class of submissions with these names.
 fn submissions(names: &[&str]) -> Vec<Submission> {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     for name in names {
-        let path = folder.path().join(name);
-        std::fs::create_dir_all(path.parent().expect("every path has a parent")).expect("a folder");
-        std::fs::write(path, "// An election.\n").expect("a file");
+        write_file(folder.path().join(name), "// An election.\n");
     }
     intake::find(folder.path()).expect("a class").submissions
 }
@@ -25,11 +24,7 @@ fn assigned_submissions(linked: &MatchedClass) -> Vec<&str> {
 
 #[track_caller]
 fn assert_note(linked: &MatchedClass, words: &str) {
-    assert!(
-        linked.notes.iter().any(|note| note.contains(words)),
-        "no note contains `{words}`: {:#?}",
-        linked.notes
-    );
+    crate::intake::assert_note(&linked.notes, words);
 }
 
 #[test]
@@ -72,8 +67,7 @@ fn the_last_of_several_submissions_counts() {
     assert_eq!(assigned_submissions(&linked), ["alice", "alice", "-"]);
     assert_eq!(
         linked.notes[0],
-        "bob and alice belong to the same student or group: alice was submitted \
-        last, so it counts."
+        "bob and alice belong to the same student or group: alice was submitted last, so it counts."
     );
     let unclear = self::linked(&["alice/x.rs", "bob/x.rs"]);
     assert_eq!(

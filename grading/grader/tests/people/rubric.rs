@@ -1,24 +1,13 @@
 //! Tests of `rubric.toml`.
 
+use crate::support::listed_test;
 use grader::people::Rubric;
 use scenario::line::Listed;
 
 fn tests() -> Vec<Listed> {
-    let test = |name: &str, points| Listed {
-        name: name.to_owned(),
-        part: name[..5].to_owned(),
-        sentence: String::new(),
-        source: String::new(),
-        points,
-        rules: Vec::new(),
-        seeded: true,
-    };
-    vec![
-        test("lab2a_01_first", 10),
-        test("lab2b_01_agree", 10),
-        test("lab2b_02_deaf", 20),
-        test("lab2b_05_figure8", 30),
-    ]
+    let tests =
+        [("lab2a_01_first", 10), ("lab2b_01_agree", 10), ("lab2b_02_deaf", 20), ("lab2b_05_figure8", 30)];
+    tests.map(|(name, points)| listed_test(name, points)).into()
 }
 
 fn read(text: &str) -> Rubric {

@@ -31,6 +31,15 @@ pub enum Platform {
     Moodle,
 }
 
+impl Platform {
+    fn name(self) -> &'static str {
+        match self {
+            Platform::Canvas => "Canvas",
+            Platform::Moodle => "Moodle",
+        }
+    }
+}
+
 /// Canvas ignores every column whose title contains one of these.
 const CANVAS_IGNORED_TITLES: [&str; 9] = [
     "Current Score",
@@ -63,7 +72,8 @@ pub struct FilledGradebook {
     pub notes: Vec<String>,
 }
 
-/// Enters the points into the file. `asked` explicitly assigns columns that cannot be matched by title.
+/// Enters the points into the file. `asked` explicitly assigns columns that cannot be matched by title. With
+/// `nothing_is_zero`, a lab that a student has not handed in gets a zero.
 ///
 /// # Errors
 /// Returns an error if the file is not a gradebook of this platform, or if the columns are ambiguous.
@@ -72,25 +82,9 @@ pub fn fill(
     platform: Platform,
     book: &Gradebook,
     asked: &[String],
-) -> Result<FilledGradebook, CliError> {
-    fill_all(bytes, platform, book, asked, false)
-}
-
-/// Like [`fill`], but can enter zeros for labs that a student has not handed in.
-///
-/// # Errors
-/// See [`fill`].
-pub fn fill_all(
-    bytes: &[u8],
-    platform: Platform,
-    book: &Gradebook,
-    asked: &[String],
     nothing_is_zero: bool,
 ) -> Result<FilledGradebook, CliError> {
-    let name = match platform {
-        Platform::Canvas => "Canvas",
-        Platform::Moodle => "Moodle",
-    };
+    let name = platform.name();
     let mut table = Table::read(bytes, |table| title_row(table, platform).is_some()).ok_or_else(|| {
         CliError::usage(format!(
             "not a gradebook exported from {name}. Export it again as CSV, and keep the column titles"
@@ -115,6 +109,7 @@ pub fn fill_all(
     let comma = table.has_decimal_commas();
     let mut notes = unread;
     for (column, part) in &chosen {
+        let scope = if part == TOTAL { "" } else { part };
         let highest = max_accepted_grade(&table, *column, platform);
         let mut too_high = Vec::new();
         let title = table.cell(titles, *column);
@@ -124,7 +119,7 @@ pub fn fill_all(
         let mut nothing = Vec::new();
         for (person, row) in &found {
             let Some(place) = rows[*person] else { continue };
-            let points = row.points(if part == TOTAL { "" } else { part });
+            let points = row.points(scope);
             let who = list.people[*person].name.clone();
             let who = if who.is_empty() { row.member.id.clone() } else { who };
             if CANVAS_LOCKED_CELLS.contains(&table.cell(place, *column).as_str()) {
@@ -145,10 +140,7 @@ pub fn fill_all(
             "`{title}` now contains the {part} points for {entered} of {} people.",
             list.people.len()
         ));
-        let most = found
-            .values()
-            .map(|row| row.points(if part == TOTAL { "" } else { part }).most)
-            .fold(0.0, f64::max);
+        let most = found.values().map(|row| row.points(scope).most).fold(0.0, f64::max);
         notes.extend(mismatched_maximum(&table, *column, most).map(|possible| {
             format!(
                 "This column is worth {possible} points in {name}, but {part} is worth {}. Change the maximum in \
@@ -156,29 +148,28 @@ pub fn fill_all(
                 format_points(most)
             )
         }));
-        let mut unchanged = |why: &str, who: Vec<String>| {
-            if !who.is_empty() {
-                notes.push(format!("{why}; these cells are unchanged: {}.", who.join(", ")));
-            }
-        };
-        unchanged("Moodle rejects the whole file if a grade is above 100", too_high);
-        unchanged("Not fully graded", open);
-        unchanged("No submission", nothing);
-        unchanged("Excused or not assigned", excused);
+        let skipped = [
+            ("Moodle rejects the whole file if a grade is above 100", too_high),
+            ("Not fully graded", open),
+            ("No submission", nothing),
+            ("Excused or not assigned", excused),
+        ];
+        for (reason, names) in skipped {
+            notes.extend(list_note(&format!("{reason}; these cells are unchanged"), &names));
+        }
     }
     let missing = list.people.iter().enumerate().filter(|(person, _)| !found.contains_key(person));
     let missing: Vec<String> =
         missing.map(|(_, one)| if one.name.is_empty() { one.id.clone() } else { one.name.clone() }).collect();
-    for (what, who) in [
-        ("Matched only by name, so please check", by_name),
-        ("In the gradebook, but not in the grades", missing),
-        ("In the grades, but not in the gradebook", unmatched),
-    ] {
-        if !who.is_empty() {
-            notes.push(format!("{what}: {}.", who.join(", ")));
-        }
-    }
+    notes.extend(list_note("Matched only by name, so please check", &by_name));
+    notes.extend(list_note("In the gradebook, but not in the grades", &missing));
+    notes.extend(list_note("In the grades, but not in the gradebook", &unmatched));
     Ok(FilledGradebook { bytes: table.bytes(), notes: notes.iter().map(|note| sanitize(note)).collect() })
+}
+
+/// Returns a note that lists these people, if there are any.
+fn list_note(heading: &str, names: &[String]) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{heading}: {}.", names.join(", ")))
 }
 
 /// Returns the labs and parts for which at least one student has points.

@@ -20,9 +20,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Runs the command.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn main(what: &Export) -> Result<ExitCode, CliError> {
     match what {
         Export::Canvas(arguments) => fill(arguments, Platform::Canvas),
@@ -87,7 +84,7 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
     let bytes = std::fs::read(place)
         .map_err(|why| CliError::usage(format!("cannot read {}: {why}", place.display())))?;
     let FilledGradebook { bytes, notes } =
-        gradebook::fill_all(&bytes, platform, &book, &arguments.column, arguments.nothing_is_zero)?;
+        gradebook::fill(&bytes, platform, &book, &arguments.column, arguments.nothing_is_zero)?;
     let out = arguments.out.clone().unwrap_or_else(|| default_output_path(place));
     if out.canonicalize().is_ok_and(|out| place.canonicalize().is_ok_and(|place| place == out)) {
         return Err(CliError::usage(

@@ -7,9 +7,10 @@
 //! file. Moss is not offered because it does not support Rust.
 
 use crate::delivery::cli::{SimilarityArguments, Tool};
+use crate::disk::ensure_empty;
 use crate::grades::gradebook::Gradebook;
+use crate::grades::spreadsheet::escape_formula;
 use crate::grades::store::{Store, hash};
-use crate::grades::summary::escape_formula;
 use crate::runner::kit::Kit;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -26,30 +27,15 @@ const NAMES: &str = "similarity.csv";
 pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let place = &arguments.out;
-    if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(CliError::usage(format!(
-            "{} is not empty. Choose a different folder with --out, or delete it",
-            place.display()
-        )));
-    }
-    let kit = Kit::discover()?;
-    let base: Files = kit
-        .list
-        .files()
-        .into_iter()
-        .filter_map(|path| kit.starter.get_key_value(path))
-        .map(clone_entry)
-        .collect();
+    ensure_empty(place, "Choose a different folder with --out, or delete it")?;
+    let base = Kit::discover()?.stubs();
     let mut students = Vec::new();
     let rows = Gradebook::load(&store)?.rows;
     for student in store.students()? {
         // Compare the files that earned the points, which may be those of an earlier attempt.
         let student =
             rows.iter().map(|row| &row.student).find(|own| own.id == student.id).cloned().unwrap_or(student);
-        let mut files = Files::new();
-        for part in student.parts.values() {
-            files.extend(store.load_files(&part.files)?);
-        }
+        let files = store.load_graded_files(&student)?;
         if !files.is_empty() {
             students.push((hash(&files), student.id, files));
         }
@@ -75,10 +61,6 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
         );
     }
     Ok(ExitCode::SUCCESS)
-}
-
-fn clone_entry((path, bytes): (&String, &Vec<u8>)) -> (String, Vec<u8>) {
-    (path.clone(), bytes.clone())
 }
 
 /// Returns the files for the tool, and the table that maps numbers to names.

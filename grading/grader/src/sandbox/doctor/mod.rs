@@ -63,8 +63,7 @@ pub fn main() -> ExitCode {
             "\nStudents' programs run in the `{level}` sandbox. Fix the problems above to use `full`."
         ),
         None => println!(
-            "\nNo sandbox works on this machine. Fix the problems above, or grade on another \
-            machine."
+            "\nNo sandbox works on this machine. Fix the problems above, or grade on another machine."
         ),
     }
     if best.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -138,38 +137,23 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
         std::thread::sleep(Duration::from_millis(800));
         !late.exists()
     };
+    let own_file = text(&own.join("file"));
+    let new_file = text(&outside.join("new"));
+    let [secret, socket] = [secret, socket].map(|path| text(&path));
+    let pid = std::process::id().to_string();
+    let succeeded = |ended| ended == Outcome::Code(0);
     let tries = [
-        attempt(
-            "a program can write to its own folder",
-            &["write", &text(&own.join("file"))],
-            limits,
-            &|ended| ended == Outcome::Code(0),
-        ),
-        attempt(
-            "a program cannot read files outside its folder",
-            &["read", &text(&secret)],
-            limits,
-            &refused,
-        ),
-        attempt(
-            "a program cannot write files outside its folder",
-            &["write", &text(&outside.join("new"))],
-            limits,
-            &refused,
-        ),
+        attempt("a program can write to its own folder", &["write", &own_file], limits, &succeeded),
+        attempt("a program cannot read files outside its folder", &["read", &secret], limits, &refused),
+        attempt("a program cannot write files outside its folder", &["write", &new_file], limits, &refused),
         attempt("a program cannot connect to servers on this machine", &["connect", &port], limits, &refused),
         attempt(
             "a program cannot connect to sockets outside its folder",
-            &["knock", &text(&socket)],
+            &["knock", &socket],
             limits,
             &refused,
         ),
-        attempt(
-            "a program cannot send signals to other processes",
-            &["signal", &std::process::id().to_string()],
-            limits,
-            &refused,
-        ),
+        attempt("a program cannot send signals to other processes", &["signal", &pid], limits, &refused),
         attempt("the process limit is enforced", &["processes", "40"], few, &refused),
         attempt("the memory limit is enforced", &["memory", &(1u64 << 30).to_string()], small, &no_more),
         attempt("the time limit is enforced", &["wait", "5000"], short, &|ended| {

@@ -1,0 +1,12 @@
+//! Helpers for the files and folders that commands write.
+
+use labs::error::CliError;
+use std::path::Path;
+
+/// Fails if an output folder has any entries. `advice` says what to do then.
+pub(crate) fn ensure_empty(folder: &Path, advice: &str) -> Result<(), CliError> {
+    if std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(CliError::usage(format!("{} is not empty. {advice}", folder.display())));
+    }
+    Ok(())
+}
