@@ -33,9 +33,13 @@ impl Limits {
     /// Returns limits that allow ten times the time the reference needs for this many seeds on a busy machine.
     /// `programs` is the number of programs that run in parallel and share the processors.
     pub fn new(seeds: u64, programs: usize) -> Limits {
-        let all = 600_u64.saturating_add(seeds.saturating_mul(6));
+        let total_seconds = 600_u64.saturating_add(seeds.saturating_mul(6));
         let scenarios = (default_jobs() / programs.max(1)).max(1);
-        Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(all), parallelism: scenarios }
+        Limits {
+            per_run: Duration::from_secs(60),
+            total: Duration::from_secs(total_seconds),
+            parallelism: scenarios,
+        }
     }
 }
 
@@ -59,13 +63,16 @@ pub fn run_until(
     suites: &[Suite],
     seeds: u64,
     limits: Limits,
-    enough: impl Fn(&[Finding]) -> bool,
+    is_sufficient: impl Fn(&[Finding]) -> bool,
 ) -> Result<Attempt, CliError> {
     for first in INITIAL_SEED_COUNTS.into_iter().filter(|first| *first < seeds) {
-        let attempt = run_matching(suites, first, limits, |one| !is_slow(one))?;
-        if enough(&attempt.findings) {
+        let attempt = run_matching(suites, first, limits, |scenario| !is_slow(scenario))?;
+        if is_sufficient(&attempt.findings) {
             let scenarios = suites.iter().flat_map(|suite| &suite.scenarios);
-            let not_run = scenarios.filter(|one| is_slow(one)).map(|one| one.name.clone()).collect();
+            let not_run = scenarios
+                .filter(|scenario| is_slow(scenario))
+                .map(|scenario| scenario.name.clone())
+                .collect();
             return Ok(Attempt { skipped: Some(SkippedRuns { seeds: first, not_run }), ..attempt });
         }
     }
@@ -87,24 +94,32 @@ fn run_matching(
     suites: &[Suite],
     seeds: u64,
     limits: Limits,
-    wanted: impl Fn(&Listed) -> bool,
+    is_selected: impl Fn(&Listed) -> bool,
 ) -> Result<Attempt, CliError> {
-    let ends = Instant::now() + limits.total;
-    let all = suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (&suite.binary, one)));
-    let all: Vec<(&Binary, &Listed)> = all.filter(|(_, one)| wanted(one)).collect();
+    let deadline = Instant::now() + limits.total;
+    let scenarios =
+        suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |scenario| (&suite.binary, scenario)));
+    let scenarios: Vec<(&Binary, &Listed)> =
+        scenarios.filter(|(_, scenario)| is_selected(scenario)).collect();
     let work = |_, (binary, scenario): &(&Binary, &Listed)| {
-        let left = ends.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            let sentence = format!("the runs took more than {} s in total", limits.total.as_secs());
-            return Ok((Some(aborted_finding(scenario, 1, Observation::NotJudged(sentence))), 0));
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
+            let message = format!("the runs took more than {} s in total", limits.total.as_secs());
+            return Ok((Some(aborted_finding(scenario, 1, Observation::NotJudged(message))), 0));
         }
-        run_one(binary, scenario, seeds, limits.per_run.min(left))
+        run_one(binary, scenario, seeds, limits.per_run.min(remaining))
     };
     let mut attempt = Attempt::default();
-    parallel::for_each(limits.parallelism.max(1), &all, &ProgressBar::hidden(), work, |(finding, runs)| {
-        attempt.findings.extend(finding);
-        attempt.runs += runs;
-    })?;
+    parallel::for_each(
+        limits.parallelism.max(1),
+        &scenarios,
+        &ProgressBar::hidden(),
+        work,
+        |(finding, runs)| {
+            attempt.findings.extend(finding);
+            attempt.runs += runs;
+        },
+    )?;
     Ok(attempt)
 }
 
@@ -121,20 +136,20 @@ fn run_one(
         jobs: 1,
         traces: Traces::Never,
     };
-    let mut found = None;
+    let mut finding = None;
     let mut runs = 0;
-    let ended = binary.run_within(&request, Some(timeout), |line| {
+    let termination = binary.run_within(&request, Some(timeout), |line| {
         runs += 1;
-        found = found.take().or_else(|| failure(line));
+        finding = finding.take().or_else(|| failure(line));
     })?;
-    let seen = match ended {
-        Termination::Finished => return Ok((found, runs)),
-        Termination::Crashed(sentence) => Observation::Died(sentence),
+    let observation = match termination {
+        Termination::Finished => return Ok((finding, runs)),
+        Termination::Crashed(message) => Observation::Died(message),
         Termination::Stopped => Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs())),
     };
     // The program may have crashed after its last run.
-    let wanted = if scenario.seeded { seeds } else { 1 };
-    Ok((found.or_else(|| Some(aborted_finding(scenario, wanted.min(runs + 1), seen))), runs))
+    let seed_count = if scenario.seeded { seeds } else { 1 };
+    Ok((finding.or_else(|| Some(aborted_finding(scenario, seed_count.min(runs + 1), observation))), runs))
 }
 
 pub(crate) fn failure(line: RunLine) -> Option<Finding> {
@@ -142,13 +157,13 @@ pub(crate) fn failure(line: RunLine) -> Option<Finding> {
     Some(Finding {
         scenario: line.scenario,
         seeds: line.seed + 1,
-        seen: Observation::Failed(cause),
+        observation: Observation::Failed(cause),
         report: line.report,
     })
 }
 
-fn aborted_finding(scenario: &Listed, seeds: u64, seen: Observation) -> Finding {
-    Finding { scenario: scenario.name.clone(), seeds, seen, report: None }
+fn aborted_finding(scenario: &Listed, seeds: u64, observation: Observation) -> Finding {
+    Finding { scenario: scenario.name.clone(), seeds, observation, report: None }
 }
 
 /// Number of seeds the reference must pass before anything is compared with it. `cargo labs soak` tries many more.

@@ -37,7 +37,8 @@ impl Course {
 }
 
 pub(crate) fn temporary_directory() -> Result<tempfile::TempDir, CliError> {
-    tempfile::tempdir().map_err(|why| CliError::failed(format!("cannot create a temporary directory: {why}")))
+    tempfile::tempdir()
+        .map_err(|error| CliError::failed(format!("cannot create a temporary directory: {error}")))
 }
 
 /// What to run, and how.
@@ -56,8 +57,8 @@ pub struct BenchConfig<'a> {
 }
 
 /// Returns the number of parallel jobs: the requested number, or one per processor.
-pub fn jobs(asked: Option<NonZeroUsize>, items: usize) -> usize {
-    asked.map_or_else(run::default_jobs, NonZeroUsize::get).min(items).max(1)
+pub fn jobs(requested: Option<NonZeroUsize>, items: usize) -> usize {
+    requested.map_or_else(run::default_jobs, NonZeroUsize::get).min(items).max(1)
 }
 
 /// A copy of the workspace in which the reference has been built and has passed its scenarios.
@@ -77,8 +78,8 @@ impl<'a> TestBench<'a> {
         let BenchConfig { packages, changes, scenarios, seeds, jobs } = order;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
         let mut reference = BTreeMap::new();
-        let mut all = Vec::new();
-        let mut held = Vec::new();
+        let mut combined_programs = Vec::new();
+        let mut reference_programs = Vec::new();
         for package in packages {
             let combined = combined::build(&mut tree, &course.files, &package, changes)?;
             // A combined program behaves like the reference as long as the environment selects no mutant.
@@ -88,12 +89,17 @@ impl<'a> TestBench<'a> {
             }
             programs.iter_mut().for_each(|suites| keep_scenarios(suites, scenarios));
             let suites = programs[0].clone();
-            held.extend(programs);
+            reference_programs.extend(programs);
             reference.insert(package, suites);
-            all.extend(combined);
+            combined_programs.extend(combined);
         }
-        attempt::verify_reference(&held, jobs, seeds)?;
-        Ok(TestBench { reference, combined: all, scenarios: scenarios.to_vec(), tree: Mutex::new(tree) })
+        attempt::verify_reference(&reference_programs, jobs, seeds)?;
+        Ok(TestBench {
+            reference,
+            combined: combined_programs,
+            scenarios: scenarios.to_vec(),
+            tree: Mutex::new(tree),
+        })
     }
 
     /// Returns the program with this change, and the wall-clock build time in milliseconds.
@@ -122,9 +128,9 @@ impl<'a> TestBench<'a> {
     ) -> Result<(BuildOutcome, u64), CliError> {
         let mut tree = self.tree.lock().expect("building does not panic");
         // Informational only: no verdict depends on the build time.
-        let began = Instant::now();
+        let started_at = Instant::now();
         let built = edit::build(&mut tree, edits, package, &format!("job-{job}"))?;
-        Ok((built, elapsed_ms(began)))
+        Ok((built, elapsed_ms(started_at)))
     }
 
     /// Returns the results header for each package, for this number of seeds.
@@ -132,20 +138,20 @@ impl<'a> TestBench<'a> {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let command = format!("cargo kit {}", arguments.join(" "));
         let commit = Git::at(&course.workspace.root).head_commit().ok();
-        let head = |(package, suites): (&String, &Vec<Suite>)| {
-            let all = suites.iter().flat_map(|suite| &suite.scenarios);
-            let once = all.clone().filter(|one| !one.seeded);
+        let header = |(package, suites): (&String, &Vec<Suite>)| {
+            let scenarios = suites.iter().flat_map(|suite| &suite.scenarios);
+            let unseeded = scenarios.clone().filter(|scenario| !scenario.seeded);
             Header {
                 package: package.clone(),
                 command: command.clone(),
                 commit: commit.clone(),
                 seeds,
                 scenarios: scenario_names(suites),
-                once: once.map(|one| one.name.clone()).collect(),
-                points: all.map(|one| (one.name.clone(), one.points)).collect(),
+                unseeded: unseeded.map(|scenario| scenario.name.clone()).collect(),
+                points: scenarios.map(|scenario| (scenario.name.clone(), scenario.points)).collect(),
             }
         };
-        self.reference.iter().map(head).collect()
+        self.reference.iter().map(header).collect()
     }
 }
 
@@ -157,7 +163,7 @@ fn keep_scenarios(suites: &mut [Suite], texts: &[String]) {
 
 /// Returns the scenario names, in order.
 pub(crate) fn scenario_names(suites: &[Suite]) -> Vec<String> {
-    suites.iter().flat_map(|suite| &suite.scenarios).map(|one| one.name.clone()).collect()
+    suites.iter().flat_map(|suite| &suite.scenarios).map(|scenario| scenario.name.clone()).collect()
 }
 
 /// The result of one mutant or variant.
@@ -166,7 +172,7 @@ pub struct TrialResult {
     /// The scenarios' findings; empty if the code does not compile.
     pub attempt: Attempt,
     /// The compiler's output, if compilation failed.
-    pub compiler: Option<String>,
+    pub compiler_output: Option<String>,
     /// Wall-clock build time in milliseconds.
     pub build_ms: u64,
     /// Wall-clock run time in milliseconds.
@@ -178,10 +184,10 @@ pub fn attempt(
     (built, build_ms): (BuildOutcome, u64),
     run: impl FnOnce(&[Suite]) -> Result<Attempt, CliError>,
 ) -> Result<TrialResult, CliError> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let (attempt, compiler) = match built {
         BuildOutcome::Suites(suites) => (run(&suites)?, None),
-        BuildOutcome::CompileError(said) => (Attempt::default(), Some(said)),
+        BuildOutcome::CompileError(errors) => (Attempt::default(), Some(errors)),
     };
-    Ok(TrialResult { attempt, compiler, build_ms, run_ms: elapsed_ms(began) })
+    Ok(TrialResult { attempt, compiler_output: compiler, build_ms, run_ms: elapsed_ms(started_at) })
 }

@@ -35,8 +35,8 @@ impl CombinedProgram {
     /// Returns the program with this mutant selected, if it is included, and its share of the build time in
     /// milliseconds.
     pub fn mutant(&self, id: &str) -> Option<(Vec<Suite>, u64)> {
-        let place = self.ids.iter().position(|one| one == id)?;
-        Some((self.with_mutant(place + 1), self.build_ms / self.ids.len() as u64))
+        let index = self.ids.iter().position(|candidate| candidate == id)?;
+        Some((self.with_mutant(index + 1), self.build_ms / self.ids.len() as u64))
     }
 
     fn with_mutant(&self, number: usize) -> Vec<Suite> {
@@ -52,33 +52,33 @@ pub fn build(
     changes: &[Change<'_>],
 ) -> Result<Vec<CombinedProgram>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
-    let mut all = Vec::new();
-    for (id, _, edits) in changes.iter().filter(|(_, own, _)| *own == package) {
+    let mut combinable = Vec::new();
+    for (id, _, edits) in changes.iter().filter(|(_, change_package, _)| *change_package == package) {
         if let Some(bodies) = edited_bodies(edits, &sources, files)? {
-            all.push((*id, bodies));
+            combinable.push((*id, bodies));
         }
     }
-    if all.len() < 2 {
+    if combinable.len() < 2 {
         return Ok(Vec::new());
     }
-    let spinner = spinner(format!("building {} mutants together", all.len()));
+    let spinner = spinner(format!("building {} mutants together", combinable.len()));
     let mut programs = Vec::new();
-    let mut groups = vec![&all[..]];
+    let mut groups = vec![&combinable[..]];
     while let Some(group) = groups.pop() {
         if group.len() < 2 {
             continue;
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         let texts = combine(group, files).into_iter().map(|(path, program)| (path, program.text)).collect();
         match tree.build_with(&texts, package, &format!("combined-{}", programs.len() + 1))? {
             BuildOutcome::Suites(suites) => {
                 let ids = group.iter().map(|(id, _)| (*id).to_owned()).collect();
-                programs.push(CombinedProgram { suites, ids, build_ms: elapsed_ms(began) });
+                programs.push(CombinedProgram { suites, ids, build_ms: elapsed_ms(started_at) });
             }
             // Bisect the group to isolate the mutant that does not compile.
             BuildOutcome::CompileError(_) => {
                 // The reference itself may fail to compile.
-                if group.len() == all.len() {
+                if group.len() == combinable.len() {
                     tree.build_reference(package)?;
                 }
                 groups.extend(<[_; 2]>::from(group.split_at(group.len() / 2)));
@@ -99,43 +99,44 @@ pub fn compile_errors(
     changes: &[Change<'_>],
 ) -> Result<Vec<(String, String)>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
-    let mut together = Vec::new();
-    let mut alone = Vec::new();
+    let mut combinable = Vec::new();
+    let mut separate = Vec::new();
     for (id, package, edits) in changes {
         match edited_bodies(edits, &sources, files)? {
-            Some(bodies) => together.push((*id, bodies)),
-            None => alone.push((*id, *package, *edits)),
+            Some(bodies) => combinable.push((*id, bodies)),
+            None => separate.push((*id, *package, *edits)),
         }
     }
     let packages: BTreeSet<String> = changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
-    let mut refused = Vec::new();
+    let mut failures = Vec::new();
     // The borrow checker runs only after type checking succeeds, so each round can reveal more errors.
     loop {
-        let programs = combine(&together, files);
+        let programs = combine(&combinable, files);
         let texts = programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect();
         let errors = tree.errors(&texts, &packages)?;
         let Some(first) = errors.first() else { break };
-        let before = refused.len();
+        let before = failures.len();
         for error in &errors {
-            let place = error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
-            if let Some((id, _)) = place.and_then(|number| together.get(number - 1))
-                && !refused.iter().any(|(one, _)| one == id)
+            let mutant_number =
+                error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
+            if let Some((id, _)) = mutant_number.and_then(|number| combinable.get(number - 1))
+                && !failures.iter().any(|(failed_id, _)| failed_id == id)
             {
-                refused.push(((*id).to_owned(), error.text.clone()));
+                failures.push(((*id).to_owned(), error.text.clone()));
             }
         }
-        if refused.len() == before {
+        if failures.len() == before {
             return Err(CliError::failed(format!("the reference does not compile:\n{}", first.text)));
         }
-        together.retain(|(id, _)| !refused.iter().any(|(one, _)| one == id));
+        combinable.retain(|(id, _)| !failures.iter().any(|(failed_id, _)| failed_id == id));
     }
-    for (id, package, edits) in alone {
+    for (id, package, edits) in separate {
         let texts = sources.apply(edits).map_err(CliError::usage)?;
         if let Some(error) = tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next() {
-            refused.push((id.to_owned(), error.text));
+            failures.push((id.to_owned(), error.text));
         }
     }
-    Ok(refused)
+    Ok(failures)
 }
 
 /// New function bodies, by file and by the function's position in the file.
@@ -143,12 +144,12 @@ type Bodies = BTreeMap<(String, usize), String>;
 
 /// Returns the function bodies that these edits change, or `None` if they change anything else.
 fn edited_bodies(edits: &[Edit], sources: &Sources<'_>, files: &Files) -> Result<Option<Bodies>, CliError> {
-    let mut all = Bodies::new();
+    let mut edited = Bodies::new();
     for (path, text) in sources.apply(edits).map_err(CliError::usage)? {
         let Some(bodies) = changed_bodies(&source(files, &path), &text) else { return Ok(None) };
-        all.extend(bodies.into_iter().map(|(number, body)| ((path.clone(), number), body.to_owned())));
+        edited.extend(bodies.into_iter().map(|(number, body)| ((path.clone(), number), body.to_owned())));
     }
-    Ok(Some(all))
+    Ok(Some(edited))
 }
 
 fn source(files: &Files, path: &str) -> String {
@@ -164,8 +165,8 @@ pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &
         return None;
     }
     let pairs = before.into_iter().zip(after).enumerate();
-    let differ = pairs.filter(|(_, (one, other))| original[one.clone()] != text[other.clone()]);
-    Some(differ.map(|(number, (_, body))| (number, &text[body])).collect())
+    let changed = pairs.filter(|(_, (left, other))| original[left.clone()] != text[other.clone()]);
+    Some(changed.map(|(number, (_, body))| (number, &text[body])).collect())
 }
 
 fn bodies(text: &str) -> Option<Vec<Range<usize>>> {

@@ -31,7 +31,8 @@ pub struct Mutant {
     #[serde(default = "default_package")]
     pub package: String,
     /// A one-sentence description of the bug.
-    pub sentence: String,
+    #[serde(rename = "sentence")]
+    pub description: String,
     /// The section of the paper that the bug violates, for example `§5.2`.
     pub paper: String,
     /// The rules and scenarios expected to catch it; at least one of them must. Empty only if it is `equivalent`.
@@ -61,9 +62,11 @@ pub struct Variant {
     #[serde(default = "default_package")]
     pub package: String,
     /// A one-sentence description of the difference.
-    pub sentence: String,
+    #[serde(rename = "sentence")]
+    pub description: String,
     /// Why it is correct, with the passage of the paper that permits it.
-    pub allows: String,
+    #[serde(rename = "allows")]
+    pub justification: String,
     /// If set, explains why the labs built on top of raft cannot use this variant.
     pub only_raft: Option<String>,
     /// Its edits.
@@ -94,9 +97,9 @@ impl Variant {
 /// # Errors
 /// Returns an error that names the file of the first invalid mutant.
 pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
-    let list = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-    let list = StudentFiles::parse(&list).map_err(CliError::usage)?;
-    let students = list.files();
+    let text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+    let student_files = StudentFiles::parse(&text).map_err(CliError::usage)?;
+    let students = student_files.files();
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let scenarios = fingerprint::packages(files).into_iter().map(|package| {
         let names = scenarios(files, &package).into_iter().collect();
@@ -105,15 +108,17 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let scenarios: Scenarios = scenarios.collect();
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
     for (id, mutant) in read::<Mutant>(files, MUTANTS)? {
-        let wrong = |what: &str| invalid_file_error(MUTANTS, &id, what);
+        let invalid_file = |problem: &str| invalid_file_error(MUTANTS, &id, problem);
         let number = number(&id).ok_or_else(|| {
-            wrong("the file name must be at least two digits followed by words, for example 01-votes-twice")
+            invalid_file(
+                "the file name must be at least two digits followed by words, for example 01-votes-twice",
+            )
         })?;
-        check(&mutant, &scenarios).map_err(|what| wrong(&what))?;
-        let edited = edited_files(&mutant.edits, &sources).map_err(|what| wrong(&what))?;
+        check(&mutant, &scenarios).map_err(|problem| invalid_file(&problem))?;
+        let edited = edited_files(&mutant.edits, &sources).map_err(|problem| invalid_file(&problem))?;
         let kit = edited.iter().any(|file| !students.contains(&file.as_str()));
         if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, ..mutant }) {
-            return Err(wrong(&format!("{} has the same number; choose a different one", other.id)));
+            return Err(invalid_file(&format!("{} has the same number; choose a different one", other.id)));
         }
     }
     Ok(mutants.into_values().collect())
@@ -127,22 +132,22 @@ pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut variants = Vec::new();
     for (id, variant) in read::<Variant>(files, VARIANTS)? {
-        let wrong = |what: String| invalid_file_error(VARIANTS, &id, &what);
-        check_package(&variant.package, &fingerprint::packages(files)).map_err(wrong)?;
+        let invalid_file = |problem: String| invalid_file_error(VARIANTS, &id, &problem);
+        check_package(&variant.package, &fingerprint::packages(files)).map_err(invalid_file)?;
         if variant.only_raft.is_some() && variant.package != DEFAULT_PACKAGE {
             let package = &variant.package;
-            return Err(wrong(format!(
+            return Err(invalid_file(format!(
                 "`only_raft` conflicts with the package {package}; remove one of them"
             )));
         }
-        edited_files(&variant.edits, &sources).map_err(wrong)?;
+        edited_files(&variant.edits, &sources).map_err(invalid_file)?;
         variants.push(Variant { id, ..variant });
     }
     Ok(variants)
 }
 
-pub(crate) fn invalid_file_error(folder: &str, id: &str, what: &str) -> CliError {
-    CliError::usage(format!("{folder}/{id}.toml: {what}"))
+pub(crate) fn invalid_file_error(folder: &str, id: &str, problem: &str) -> CliError {
+    CliError::usage(format!("{folder}/{id}.toml: {problem}"))
 }
 
 /// Reads every TOML file in a folder, keyed by id.
@@ -152,18 +157,22 @@ pub(crate) fn read<T: DeserializeOwned>(
 ) -> Result<BTreeMap<String, T>, CliError> {
     let id =
         |path: &str| Some(path.strip_prefix(folder)?.strip_prefix('/')?.strip_suffix(".toml")?.to_owned());
-    let mut all = BTreeMap::new();
+    let mut items = BTreeMap::new();
     for (id, bytes) in files.iter().filter_map(|(path, bytes)| Some((id(path)?, bytes))) {
-        let read = toml_edit::de::from_slice(bytes);
-        let read = read.map_err(|why| {
-            invalid_file_error(folder, &id, &format!("cannot read the file: {}", why.to_string().trim_end()))
+        let parsed = toml_edit::de::from_slice(bytes);
+        let parsed = parsed.map_err(|error| {
+            invalid_file_error(
+                folder,
+                &id,
+                &format!("cannot read the file: {}", error.to_string().trim_end()),
+            )
         })?;
-        all.insert(id, read);
+        items.insert(id, parsed);
     }
-    if all.is_empty() {
+    if items.is_empty() {
         return Err(CliError::usage(format!("{folder} contains no .toml files, so there is nothing to run")));
     }
-    Ok(all)
+    Ok(items)
 }
 
 /// Returns the number at the start of a mutant's id.
@@ -180,7 +189,7 @@ type Scenarios = BTreeMap<String, Vec<String>>;
 fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
     check_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
     mutant.expect.iter().try_for_each(|name| check_expected(name, &scenarios[&mutant.package]))?;
-    let wrong = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
+    let problem = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
         (None, [], _) => "`expect` is missing; name the rule or scenario that must catch the mutant",
         (Some(_), [_, ..], _) => {
             "`expect` conflicts with `equivalent`, because an equivalent mutant cannot be caught; remove one of them"
@@ -193,16 +202,16 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
         }
         _ => return Ok(()),
     };
-    Err(wrong.to_owned())
+    Err(problem.to_owned())
 }
 
-fn check_package(package: &String, there: &[String]) -> Result<(), String> {
-    if there.contains(package) {
+fn check_package(package: &String, known_packages: &[String]) -> Result<(), String> {
+    if known_packages.contains(package) {
         return Ok(());
     }
     Err(format!(
         "unknown package `{package}`, or it has no scenarios; packages with scenarios: {}",
-        there.join(" and ")
+        known_packages.join(" and ")
     ))
 }
 
@@ -232,16 +241,16 @@ pub(crate) fn edited_files(edits: &[Edit], sources: &Sources<'_>) -> Result<Vec<
 }
 
 /// Returns these packages without duplicates, in order.
-pub fn packages<'a>(of: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    of.into_iter().cloned().collect::<BTreeSet<_>>().into_iter().collect()
+pub fn packages<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    names.into_iter().cloned().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns the names of a package's scenarios, read from its sources.
 pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
     let folder = format!("{package}/tests/labs/");
     let is_name = |text: &&str| {
-        let letter = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        text.starts_with("lab") && text.contains('_') && text.chars().all(letter)
+        let ch = |ch: char| ch.is_ascii_alphanumeric() || ch == '_';
+        text.starts_with("lab") && text.contains('_') && text.chars().all(ch)
     };
     let sources = files.range(folder.clone()..).take_while(|(path, _)| path.starts_with(&folder));
     let texts = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes));
@@ -253,31 +262,31 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
 /// # Errors
 /// Returns an error for an unknown name. The message suggests the closest matches.
 pub fn select<T>(
-    all: Vec<T>,
+    items: Vec<T>,
     id: impl Fn(&T) -> &str,
-    asked: &[String],
-    what: &str,
+    requested: &[String],
+    kind: &str,
 ) -> Result<Vec<T>, CliError> {
-    let fits = |one: &T, asked: &str| {
-        let id = id(one);
-        let number = asked.trim_start_matches('0');
-        let own = id.split_once('-').map_or(id, |(own, _)| own).trim_start_matches('0');
-        id == asked
-            || (!number.is_empty() && own == number && number.bytes().all(|byte| byte.is_ascii_digit()))
+    let is_match = |item: &T, name: &str| {
+        let id = id(item);
+        let number = name.trim_start_matches('0');
+        let id_number = id.split_once('-').map_or(id, |(id_number, _)| id_number).trim_start_matches('0');
+        id == name
+            || (!number.is_empty() && id_number == number && number.bytes().all(|byte| byte.is_ascii_digit()))
     };
-    for asked in asked {
-        if !all.iter().any(|one| fits(one, asked)) {
-            let ids: Vec<String> = all.iter().map(|one| id(one).to_owned()).collect();
-            let near = suggest::nearest(asked, &ids);
-            let hint = match &near[..] {
+    for name in requested {
+        if !items.iter().any(|item| is_match(item, name)) {
+            let ids: Vec<String> = items.iter().map(|item| id(item).to_owned()).collect();
+            let suggestions = suggest::nearest(name, &ids);
+            let hint = match &suggestions[..] {
                 [] => format!("valid names range from {} to {}", ids[0], ids[ids.len() - 1]),
-                near => format!("did you mean {}?", near.join(" or ")),
+                suggestions => format!("did you mean {}?", suggestions.join(" or ")),
             };
-            return Err(CliError::usage(format!("unknown {what} `{asked}`; {hint}")));
+            return Err(CliError::usage(format!("unknown {kind} `{name}`; {hint}")));
         }
     }
-    let wanted = |one: &T| asked.is_empty() || asked.iter().any(|asked| fits(one, asked));
-    Ok(all.into_iter().filter(wanted).collect())
+    let is_selected = |item: &T| requested.is_empty() || requested.iter().any(|name| is_match(item, name));
+    Ok(items.into_iter().filter(is_selected).collect())
 }
 
 /// Keeps the mutants or variants whose package has a scenario with one of these texts in its name. Keeps all if there is no
@@ -295,9 +304,9 @@ pub fn keep_with_scenarios<T>(
         .into_iter()
         .map(|name| (name.clone(), scenarios(files, &name)))
         .collect();
-    let all: Vec<String> = names.values().flatten().cloned().collect();
-    if let Some(unknown) = texts.iter().find(|text| !all.iter().any(|name| name.contains(*text))) {
-        return Err(CliError::usage(suggest::unknown_prefix(unknown, &all)));
+    let all_names: Vec<String> = names.values().flatten().cloned().collect();
+    if let Some(unknown) = texts.iter().find(|text| !all_names.iter().any(|name| name.contains(*text))) {
+        return Err(CliError::usage(suggest::unknown_prefix(unknown, &all_names)));
     }
     let is_wanted = |name: &String| texts.iter().any(|text| name.contains(text));
     changes.retain(|change| texts.is_empty() || names[package(change)].iter().any(is_wanted));

@@ -46,15 +46,15 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
 
 /// Returns the cost of each bug.
 pub(crate) fn list<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
-    let mut list = "The points that each bug costs:\n\n".to_owned();
+    let mut text = "The points that each bug costs:\n\n".to_owned();
     for (part, bugs) in by_part(mutants) {
         let costs: Vec<String> = bugs.iter().map(|(cost, id)| format!("`{id}` {cost}")).collect();
-        let _ = writeln!(list, "- **{part}:** {}", costs.join(", "));
+        let _ = writeln!(text, "- **{part}:** {}", costs.join(", "));
     }
-    list
+    text
 }
 
 /// Returns the lab that a part belongs to: `lab2` for `lab2b`.
 fn lab(part: &str) -> &str {
-    part.trim_end_matches(|letter: char| letter.is_ascii_lowercase())
+    part.trim_end_matches(|ch: char| ch.is_ascii_lowercase())
 }

@@ -21,7 +21,7 @@ const DEMOS: &str = "labs/demos";
 pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let root = &course.workspace.root;
-    let all = corpus::mutants(&course.files)?;
+    let mutants = corpus::mutants(&course.files)?;
     let mut tree = Tree::open(root, &course.files)?;
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;
     let folder = bench::temporary_directory()?;
@@ -30,13 +30,14 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
         let script = root.join(DEMOS).join(format!("{}.script", files.name));
         let mut record = |suites: &[Suite], script: &Path, side: &str| {
             let file = format!("{}.{side}.jsonl", files.name);
-            let made = recording(suites, script, &folder.path().join(&file))?;
-            let kept = root.join(DEMOS).join(&file);
-            if std::fs::read(&kept).ok().as_ref() != Some(&made) {
+            let trace = recording(suites, script, &folder.path().join(&file))?;
+            let stored_path = root.join(DEMOS).join(&file);
+            if std::fs::read(&stored_path).ok().as_ref() != Some(&trace) {
                 changed.push(format!("{DEMOS}/{file}"));
                 if !arguments.check {
-                    let failed = |why| CliError::failed(format!("cannot write {}: {why}", kept.display()));
-                    std::fs::write(&kept, made).map_err(failed)?;
+                    let failed =
+                        |error| CliError::failed(format!("cannot write {}: {error}", stored_path.display()));
+                    std::fs::write(&stored_path, trace).map_err(failed)?;
                 }
             }
             Ok(())
@@ -46,22 +47,23 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
         let id = match &story.bug_source {
             BugSource::Mutant(id) => id,
             BugSource::Mode(mode) => {
-                let unsafely = folder.path().join(format!("{}.script", files.name));
+                let unsafe_script = folder.path().join(format!("{}.script", files.name));
                 let text = files.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
-                std::fs::write(&unsafely, text)
-                    .map_err(|why| CliError::failed(format!("cannot write {}: {why}", unsafely.display())))?;
-                record(&reference, &unsafely, "wrong")?;
+                std::fs::write(&unsafe_script, text).map_err(|error| {
+                    CliError::failed(format!("cannot write {}: {error}", unsafe_script.display()))
+                })?;
+                record(&reference, &unsafe_script, "wrong")?;
                 continue;
             }
         };
-        let mutant = all.iter().find(|mutant| mutant.id == *id).ok_or_else(|| {
+        let mutant = mutants.iter().find(|mutant| mutant.id == *id).ok_or_else(|| {
             CliError::usage(format!("the demo {} names the mutant {id}, which does not exist", files.name))
         })?;
-        let BuildOutcome::Suites(wrong) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
+        let BuildOutcome::Suites(mutated) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
         else {
             return Err(CliError::failed(format!("{} does not compile, so nothing was recorded", mutant.id)));
         };
-        record(&wrong, &script, "wrong")?;
+        record(&mutated, &script, "wrong")?;
     }
     Ok(update_status::finish(&changed, arguments.check, "cargo kit demos"))
 }
@@ -73,7 +75,8 @@ fn recording(suites: &[Suite], script: &Path, trace: &Path) -> Result<Vec<u8>, C
             continue;
         }
         suite.binary.play(script, Some(trace))?;
-        return std::fs::read(trace).map_err(|why| CliError::failed(format!("cannot read the trace: {why}")));
+        return std::fs::read(trace)
+            .map_err(|error| CliError::failed(format!("cannot read the trace: {error}")));
     }
     Err(CliError::usage("no crate in this workspace can play scripts"))
 }

@@ -95,11 +95,11 @@ impl<'a> Sources<'a> {
     /// Returns an error if a source file is not valid UTF-8.
     pub fn parse(files: &'a Files) -> Result<Sources<'a>, String> {
         let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
-        let read = sources.map(|(path, bytes)| {
+        let parsed = sources.map(|(path, bytes)| {
             let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
             Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
         });
-        read.collect::<Result<_, String>>().map(|by_path| Sources { by_path })
+        parsed.collect::<Result<_, String>>().map(|by_path| Sources { by_path })
     }
 
     /// Like the [`apply`] function, but uses the already parsed sources.
@@ -111,7 +111,7 @@ impl<'a> Sources<'a> {
         for (number, edit) in (1..).zip(edits) {
             let (path, text) = self
                 .apply_one(edit, &edited)
-                .map_err(|why| format!("edit {number}, in `{}`: {why}", edit.item))?;
+                .map_err(|error| format!("edit {number}, in `{}`: {error}", edit.item))?;
             edited.insert(path, text);
         }
         Ok(edited)
@@ -133,15 +133,15 @@ impl<'a> Sources<'a> {
                 .map_err(|_| format!("`{key}` is incomplete: brackets and quotes must be balanced"))
         };
         let fragment = parsed("old", old)?;
-        let instead = parsed("new", new)?;
+        let replacement = parsed("new", new)?;
         if fragment.tokens.is_empty() {
             return Err("`old` is empty; set it to the code to be replaced".to_owned());
         }
-        if fragment == instead {
+        if fragment == replacement {
             return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
         }
-        let mut homes = BTreeSet::new();
-        let mut places = Vec::new();
+        let mut files = BTreeSet::new();
+        let mut occurrences = Vec::new();
         let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
         for (path, source) in &self.by_path {
             let may_define = source.names.contains(name) && source.text.contains(owner);
@@ -150,23 +150,26 @@ impl<'a> Sources<'a> {
             }
             let text = edited.get(*path).map_or(source.text, String::as_str);
             let reparsed = edited.contains_key(*path).then(|| items(path, text)).transpose()?;
-            let all = reparsed.as_ref().map_or_else(|| source.items(path), Ok)?;
-            for (_, range) in all.iter().filter(|(name, _)| name == item) {
-                homes.insert(*path);
-                let found = fragment.find(&text[range.clone()]);
-                places.extend(found.map(|at| (*path, text, range.start + at.start..range.start + at.end)));
+            let items = reparsed.as_ref().map_or_else(|| source.items(path), Ok)?;
+            for (_, range) in items.iter().filter(|(name, _)| name == item) {
+                files.insert(*path);
+                let matches = fragment.find(&text[range.clone()]);
+                occurrences
+                    .extend(matches.map(|offsets| {
+                        (*path, text, range.start + offsets.start..range.start + offsets.end)
+                    }));
             }
         }
-        let homes = homes.into_iter().collect::<Vec<_>>().join(" and ");
-        match &places[..] {
+        let files = files.into_iter().collect::<Vec<_>>().join(" and ");
+        match &occurrences[..] {
             [(path, text, range)] => {
                 Ok(((*path).to_owned(), [&text[..range.start], new, &text[range.end..]].concat()))
             }
-            [] if homes.is_empty() => Err(self.unknown_item_message(item)),
-            [] => Err(format!("`{old}` does not occur in this item; copy `old` again from {homes}")),
+            [] if files.is_empty() => Err(self.unknown_item_message(item)),
+            [] => Err(format!("`{old}` does not occur in this item; copy `old` again from {files}")),
             several => Err(format!(
                 "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, from \
-                 {homes}",
+                 {files}",
                 several.len()
             )),
         }
@@ -176,8 +179,10 @@ impl<'a> Sources<'a> {
     fn unknown_item_message(&self, item: &str) -> String {
         let items = self.by_path.iter().filter_map(|(path, source)| source.items(path).ok()).flatten();
         let names: BTreeSet<&String> = items.map(|(name, _)| name).collect();
-        let near = suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
-        let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
+        let suggestions =
+            suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
+        let hint =
+            if suggestions.is_empty() { String::new() } else { format!("; did you mean {suggestions}?") };
         format!("no function, type or constant has this name{hint}")
     }
 }
@@ -193,13 +198,13 @@ fn defined_names(text: &str) -> BTreeSet<&str> {
 
 /// Returns the names and byte ranges of a file's items. A nested function belongs to the outer one.
 fn items(path: &str, text: &str) -> Result<Items, String> {
-    let file = mutants::parse(text).map_err(|why| format!("{path} is no longer valid Rust: {why}"))?;
-    let mut found = Vec::new();
-    collect(&file.items, &mut found);
-    Ok(found)
+    let file = mutants::parse(text).map_err(|error| format!("{path} is no longer valid Rust: {error}"))?;
+    let mut definitions = Vec::new();
+    collect(&file.items, &mut definitions);
+    Ok(definitions)
 }
 
-fn collect(items: &[Item], found: &mut Items) {
+fn collect(items: &[Item], definitions: &mut Items) {
     for item in items {
         let name = match item {
             Item::Fn(item) => &item.sig.ident,
@@ -209,28 +214,30 @@ fn collect(items: &[Item], found: &mut Items) {
             Item::Static(item) => &item.ident,
             Item::Type(item) => &item.ident,
             Item::Mod(module) => {
-                collect(module.content.as_ref().map_or(&[], |(_, items)| items), found);
+                collect(module.content.as_ref().map_or(&[], |(_, items)| items), definitions);
                 continue;
             }
             Item::Trait(owner) => {
-                for inner in &owner.items {
-                    let TraitItem::Fn(inner) = inner else { continue };
-                    found.push((format!("{}::{}", owner.ident, inner.sig.ident), inner.span().byte_range()));
+                for method in &owner.items {
+                    let TraitItem::Fn(method) = method else { continue };
+                    definitions
+                        .push((format!("{}::{}", owner.ident, method.sig.ident), method.span().byte_range()));
                 }
                 continue;
             }
             Item::Impl(block) => {
                 let Type::Path(owner) = &*block.self_ty else { continue };
                 let Some(owner) = owner.path.segments.last() else { continue };
-                for inner in &block.items {
-                    let ImplItem::Fn(inner) = inner else { continue };
-                    found.push((format!("{}::{}", owner.ident, inner.sig.ident), inner.span().byte_range()));
+                for method in &block.items {
+                    let ImplItem::Fn(method) = method else { continue };
+                    definitions
+                        .push((format!("{}::{}", owner.ident, method.sig.ident), method.span().byte_range()));
                 }
                 continue;
             }
             _ => continue,
         };
-        found.push((name.to_string(), item.span().byte_range()));
+        definitions.push((name.to_string(), item.span().byte_range()));
     }
 }
 
@@ -276,8 +283,8 @@ impl Fragment {
         let tokens = Fragment::parse(code).map(|code| code.tokens).unwrap_or_default();
         let ends = self.tokens.len()..=tokens.len();
         ends.filter_map(move |end| {
-            let found = &tokens[end - self.tokens.len()..end];
-            let last = found.last().filter(|_| found == self.tokens)?;
+            let window = &tokens[end - self.tokens.len()..end];
+            let last = window.last().filter(|_| window == self.tokens)?;
             let end = match tokens.get(end) {
                 _ if !self.comma => last.bytes.end,
                 Some(next) if next.text == "," => next.bytes.end,
@@ -286,7 +293,7 @@ impl Fragment {
                 }
                 _ => return None,
             };
-            Some(found[0].bytes.start..end)
+            Some(window[0].bytes.start..end)
         })
     }
 }

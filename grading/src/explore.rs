@@ -19,9 +19,9 @@ use std::time::Instant;
 /// Runs the command.
 pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
-    let all = corpus::mutants(&course.files)?;
-    let asked = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
-    let mutants: Vec<Mutant> = asked.into_iter().filter(|mutant| mutant.explore.is_some()).collect();
+    let mutants = corpus::mutants(&course.files)?;
+    let selected = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?;
+    let mutants: Vec<Mutant> = selected.into_iter().filter(|mutant| mutant.explore.is_some()).collect();
     if mutants.is_empty() {
         return Err(CliError::usage(
             "none of these mutants has `explore = \"BOUNDS\"`, so there is nothing to explore",
@@ -29,7 +29,7 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     }
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;
-    let mut fine = true;
+    let mut all_ok = true;
     for mutant in &mutants {
         let BuildOutcome::Suites(suites) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "job-0")?
         else {
@@ -38,44 +38,44 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
                 mutant.id
             )));
         };
-        let began = Instant::now();
+        let started_at = Instant::now();
         let explored = explore(&suites, mutant)?;
-        let took = began.elapsed().as_secs_f64();
-        let same = mutant.equivalent.as_ref().map(|_| explore(&reference, mutant)).transpose()?;
-        let (holds, sentence) = verdict(&explored, same.as_ref());
-        fine &= holds;
+        let duration = started_at.elapsed().as_secs_f64();
+        let baseline = mutant.equivalent.as_ref().map(|_| explore(&reference, mutant)).transpose()?;
+        let (is_expected, message) = verdict(&explored, baseline.as_ref());
+        all_ok &= is_expected;
         let bounds = mutant.explore.as_deref().unwrap_or_default();
-        let mark = if holds { "" } else { "UNEXPECTED: " };
+        let mark = if is_expected { "" } else { "UNEXPECTED: " };
         let states = HumanCount(explored.reached.states);
-        println!("{}, within `{bounds}` ({states} states, {took:.1} s)", mutant.id);
+        println!("{}, within `{bounds}` ({states} states, {duration:.1} s)", mutant.id);
         let options = textwrap::Options::new(80).initial_indent("  ").subsequent_indent("  ");
-        println!("{}", textwrap::fill(&format!("{mark}{sentence}"), options));
+        println!("{}", textwrap::fill(&format!("{mark}{message}"), options));
     }
-    Ok(if fine { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Returns whether exploration produced the expected result, and an explanation. `reference` is set for an equivalent
 /// mutant.
-fn verdict(seen: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
-    match (reference, &seen.broken, &seen.unfinished) {
-        (None, Some(broken), _) => {
-            (true, format!("found in a history of {} actions. {broken}.", seen.reached.depth))
+fn verdict(explored: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
+    match (reference, &explored.broken, &explored.unfinished) {
+        (None, Some(violation), _) => {
+            (true, format!("found in a history of {} actions. {violation}.", explored.reached.depth))
         }
-        (None, None, Some(why)) => (false, format!("not found, but the search was incomplete: {why}.")),
+        (None, None, Some(reason)) => (false, format!("not found, but the search was incomplete: {reason}.")),
         (None, None, None) => (false, "not found, even though every state was explored.".to_owned()),
-        (Some(_), Some(broken), _) => (false, format!("declared equivalent, but it is not. {broken}.")),
-        (Some(_), None, Some(why)) => {
-            (false, format!("declared equivalent, but the search was incomplete: {why}."))
+        (Some(_), Some(violation), _) => (false, format!("declared equivalent, but it is not. {violation}.")),
+        (Some(_), None, Some(reason)) => {
+            (false, format!("declared equivalent, but the search was incomplete: {reason}."))
         }
-        (Some(reference), None, None) => match (&seen.reached.observed, &reference.reached.observed) {
-            (Some(one), Some(two)) if one == two => {
-                (true, format!("equivalent: the same {} externally visible states.", HumanCount(one.0)))
+        (Some(reference), None, None) => match (&explored.reached.observed, &reference.reached.observed) {
+            (Some(actual), Some(expected)) if actual == expected => {
+                (true, format!("equivalent: the same {} externally visible states.", HumanCount(actual.0)))
             }
-            (one, two) => (
+            (actual, expected) => (
                 false,
                 format!(
-                    "declared equivalent, but its externally visible states are {one:?} and the \
-                    reference's are {two:?}."
+                    "declared equivalent, but its externally visible states are {actual:?} and the \
+                    reference's are {expected:?}."
                 ),
             ),
         },

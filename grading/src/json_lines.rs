@@ -50,8 +50,8 @@ pub struct Header {
     /// The names of the scenarios that ran, in order.
     pub scenarios: Vec<String>,
     /// The scenarios that do not depend on a seed and ran only once.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub once: Vec<String>,
+    #[serde(rename = "once", default, skip_serializing_if = "Vec::is_empty")]
+    pub unseeded: Vec<String>,
     /// The points of each scenario.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub points: BTreeMap<String, u32>,
@@ -78,11 +78,11 @@ pub struct MutantLine {
     /// The findings in scenario order; a scenario that passed has none.
     pub findings: Vec<Finding>,
     /// The runs that were skipped because the mutant had already been killed as expected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub spared: Option<SkippedRuns>,
+    #[serde(rename = "spared", default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<SkippedRuns>,
     /// The compiler's output, if compilation failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub compiler: Option<String>,
+    #[serde(rename = "compiler", default, skip_serializing_if = "Option::is_none")]
+    pub compiler_output: Option<String>,
     /// Wall-clock build time in milliseconds.
     pub build_ms: u64,
     /// Wall-clock run time in milliseconds.
@@ -101,19 +101,19 @@ pub struct SkippedRuns {
 impl MutantLine {
     /// Returns whether this is the desired result: killed as expected, or equivalent and not killed.
     pub fn is_ok(&self) -> bool {
-        let wanted = if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
-        self.verdict == wanted && self.as_expected
+        let expected = if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
+        self.verdict == expected && self.as_expected
     }
 
     /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most frequent first.
     pub fn detected_by(&self) -> Vec<(String, usize)> {
-        let mut named: BTreeMap<String, usize> = BTreeMap::new();
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for finding in self.findings.iter().filter(|finding| finding.kills()) {
-            *named.entry(finding.label()).or_default() += 1;
+            *counts.entry(finding.label()).or_default() += 1;
         }
-        let mut named: Vec<(String, usize)> = named.into_iter().collect();
-        named.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-        named
+        let mut counts: Vec<(String, usize)> = counts.into_iter().collect();
+        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        counts
     }
 }
 
@@ -147,8 +147,8 @@ pub struct VariantLine {
     /// The findings in scenario order; a scenario that passed has none.
     pub findings: Vec<Finding>,
     /// The compiler's output, if compilation failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub compiler: Option<String>,
+    #[serde(rename = "compiler", default, skip_serializing_if = "Option::is_none")]
+    pub compiler_output: Option<String>,
     /// Wall-clock build time in milliseconds.
     pub build_ms: u64,
     /// Wall-clock run time in milliseconds.
@@ -178,7 +178,7 @@ pub struct Finding {
     pub seeds: u64,
     /// The observation.
     #[serde(flatten)]
-    pub seen: Observation,
+    pub observation: Observation,
     /// The report that a student would read. For mutants, it is set only for the first finding, and if one of the
     /// scenario's own expectations was not met.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -201,11 +201,11 @@ impl Finding {
     /// Returns whether this finding kills a mutant. Kit panics, trace write failures and runs without a verdict do not
     /// count as kills.
     pub fn kills(&self) -> bool {
-        match &self.seen {
+        match &self.observation {
             Observation::Failed(cause) => {
-                let none =
+                let inconclusive =
                     [CauseKind::Kit, CauseKind::Trace, CauseKind::NotImplemented, CauseKind::NotJudged];
-                !none.contains(&cause.kind)
+                !inconclusive.contains(&cause.kind)
             }
             Observation::Died(_) => true,
             Observation::NotJudged(_) => false,
@@ -215,8 +215,8 @@ impl Finding {
     /// Returns what detected the bug: a rule's id, `scenario` for one of the scenario's own expectations, or how the
     /// run ended.
     pub fn label(&self) -> String {
-        let Observation::Failed(Cause { kind, rule, .. }) = &self.seen else {
-            let died = matches!(self.seen, Observation::Died(_));
+        let Observation::Failed(Cause { kind, rule, .. }) = &self.observation else {
+            let died = matches!(self.observation, Observation::Died(_));
             return if died { "died" } else { "not judged" }.to_owned();
         };
         let rule = rule.as_deref().unwrap_or_default();
@@ -240,10 +240,10 @@ impl Finding {
     }
 
     /// Returns the observation as one sentence.
-    pub fn sentence(&self) -> &str {
-        match &self.seen {
+    pub fn message(&self) -> &str {
+        match &self.observation {
             Observation::Failed(cause) => &cause.sentence,
-            Observation::Died(sentence) | Observation::NotJudged(sentence) => sentence,
+            Observation::Died(message) | Observation::NotJudged(message) => message,
         }
     }
 

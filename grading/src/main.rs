@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     labs::error::exit_quietly_when_output_closes();
-    let done = match Cli::parse().command {
+    let result = match Cli::parse().command {
         Command::Book(arguments) => book::main(&arguments),
         Command::Mutants(arguments) => mutants::main(&arguments),
         Command::Generated(arguments) => generated::main(&arguments),
@@ -20,7 +20,7 @@ fn main() -> ExitCode {
         Command::Page(arguments) => page::main(&arguments),
         Command::Lesson(_) => Err(labs::error::CliError::usage("run this command as `cargo kit lesson`")),
     };
-    done.unwrap_or_else(|error| {
+    result.unwrap_or_else(|error| {
         eprintln!("error: {error}");
         error.exit_code()
     })

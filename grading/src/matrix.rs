@@ -11,25 +11,25 @@ const WIDTH: usize = 80;
 const LABEL_WIDTH: usize = 19;
 
 /// Returns the complete text, one package after the other.
-pub fn render_text(heads: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
-    let of_package = |head: &Header| {
-        let wanted = mutants.iter().zip(lines).filter(|(_, line)| line.package == head.package);
+pub fn render_text(headers: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
+    let of_package = |header: &Header| {
+        let selected = mutants.iter().zip(lines).filter(|(_, line)| line.package == header.package);
         let (mutants, lines): (Vec<_>, Vec<_>) =
-            wanted.map(|(one, line)| (one.clone(), line.clone())).unzip();
-        render_package(head, &mutants, &lines)
+            selected.map(|(mutant, line)| (mutant.clone(), line.clone())).unzip();
+        render_package(header, &mutants, &lines)
     };
-    let texts: Vec<String> = heads.iter().map(of_package).collect();
+    let texts: Vec<String> = headers.iter().map(of_package).collect();
     texts.join("\n")
 }
 
-fn render_package(head: &Header, mutants: &[Mutant], lines: &[MutantLine]) -> String {
-    let mut out = matrix(head, lines);
+fn render_package(header: &Header, mutants: &[Mutant], lines: &[MutantLine]) -> String {
+    let mut out = matrix(header, lines);
     let _ = write!(out, "\n{}\n\n{}", legend(lines), table(lines));
     out.push_str(&unexpected_results(mutants, lines));
-    let wall: u64 = lines.iter().map(|line| line.build_ms + line.run_ms).sum();
+    let wall_ms: u64 = lines.iter().map(|line| line.build_ms + line.run_ms).sum();
     let build: u64 = lines.iter().map(|line| line.build_ms).sum();
-    let time = format!("{} s of work, including {} s of build time.", wall / 1000, build / 1000);
-    let text = format!("{} {time}", totals(head, lines));
+    let time = format!("{} s of work, including {} s of build time.", wall_ms / 1000, build / 1000);
+    let text = format!("{} {time}", totals(header, lines));
     let _ = write!(out, "\n{}\n", textwrap::fill(&text, WIDTH));
     out
 }
@@ -39,9 +39,9 @@ pub const LEGEND: &str = "A digit: the scenario failed after this many seeds; + 
 · it passed with all seeds; ? it gave no verdict.";
 
 fn legend(lines: &[MutantLine]) -> String {
-    let spared = || lines.iter().filter_map(|line| Some(line.spared.as_ref()?.seeds));
-    let seeds = match (spared().min(), spared().max()) {
-        (Some(least), Some(most)) if least < most => format!("{least} to {most} seeds"),
+    let skipped = || lines.iter().filter_map(|line| Some(line.skipped.as_ref()?.seeds));
+    let seeds = match (skipped().min(), skipped().max()) {
+        (Some(min), Some(max)) if min < max => format!("{min} to {max} seeds"),
         (Some(1), _) => "1 seed".to_owned(),
         (Some(seeds), _) => format!("{seeds} seeds"),
         (None, _) => return LEGEND.to_owned(),
@@ -54,8 +54,8 @@ fn legend(lines: &[MutantLine]) -> String {
 }
 
 /// Returns the matrix, split into blocks at part boundaries if it is too wide.
-pub fn matrix(head: &Header, lines: &[MutantLine]) -> String {
-    let parts = head.scenarios.chunk_by(|one, next| split(one).0 == split(next).0);
+pub fn matrix(header: &Header, lines: &[MutantLine]) -> String {
+    let parts = header.scenarios.chunk_by(|previous, next| split(previous).0 == split(next).0);
     let mut blocks: Vec<Vec<&[String]>> = Vec::new();
     let mut used = WIDTH;
     for part in parts {
@@ -80,15 +80,15 @@ fn split(name: &str) -> (&str, &str) {
 fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
     let row = |label: &str, cell: &dyn Fn(usize, &String) -> char| {
         let cells = parts.iter().map(|part| {
-            let cells: String = part.iter().enumerate().map(|(place, name)| cell(place, name)).collect();
+            let cells: String = part.iter().enumerate().map(|(index, name)| cell(index, name)).collect();
             format!(" {cells}")
         });
         format!("{label:<LABEL_WIDTH$}{}", cells.collect::<String>()).trim_end().to_owned() + "\n"
     };
-    let letter = |text: &str, place: usize| text.chars().nth(place).unwrap_or(' ');
-    let mut out = row("", &|place, name| letter(split(name).0, place));
-    out.push_str(&row("", &|_, name| letter(split(name).1, 0)));
-    out.push_str(&row("", &|_, name| letter(split(name).1, 1)));
+    let char_at = |text: &str, index: usize| text.chars().nth(index).unwrap_or(' ');
+    let mut out = row("", &|index, name| char_at(split(name).0, index));
+    out.push_str(&row("", &|_, name| char_at(split(name).1, 0)));
+    out.push_str(&row("", &|_, name| char_at(split(name).1, 1)));
     for line in lines {
         let label: String = line.id.replacen('-', " ", 1).chars().take(LABEL_WIDTH).collect();
         out.push_str(&row(&label, &|_, name| cell(line, name)));
@@ -97,9 +97,9 @@ fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
 }
 
 fn cell(line: &MutantLine, scenario: &str) -> char {
-    let not_run = |spared: &SkippedRuns| spared.not_run.iter().any(|one| one == scenario);
+    let not_run = |skipped: &SkippedRuns| skipped.not_run.iter().any(|name| name == scenario);
     match line.findings.iter().find(|finding| finding.scenario == scenario) {
-        None if line.spared.as_ref().is_some_and(not_run) => '-',
+        None if line.skipped.as_ref().is_some_and(not_run) => '-',
         None if line.verdict == MutantVerdict::NotBuilt => '?',
         None => '·',
         Some(finding) if !finding.kills() => '?',
@@ -114,30 +114,30 @@ fn table(lines: &[MutantLine]) -> String {
     let mut out = format!("{:<26} {:>5}  {:>5}  found by (scenarios)\n", "mutant", "seeds", "wall");
     for line in lines {
         let seeds = line.seeds.map_or("–".to_owned(), |seeds| seeds.to_string());
-        let wall = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
+        let wall_time = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
         let id: String = line.id.chars().take(26).collect();
-        let head = format!("{id:<26} {seeds:>5}  {wall:>5}  ");
-        let below = " ".repeat(head.chars().count());
-        let options = textwrap::Options::new(WIDTH).initial_indent(&head).subsequent_indent(&below);
+        let header = format!("{id:<26} {seeds:>5}  {wall_time:>5}  ");
+        let indent = " ".repeat(header.chars().count());
+        let options = textwrap::Options::new(WIDTH).initial_indent(&header).subsequent_indent(&indent);
         let _ = writeln!(out, "{}", textwrap::fill(&verdict(line), options));
     }
     out
 }
 
 fn verdict(line: &MutantLine) -> String {
-    let named: Vec<String> =
+    let detectors: Vec<String> =
         line.detected_by().into_iter().map(|(label, count)| format!("{label} ({count})")).collect();
-    let named = named.join(", ");
+    let detectors = detectors.join(", ");
     match line.verdict {
         MutantVerdict::Survived if line.equivalent => "equivalent, and survived".to_owned(),
         MutantVerdict::Survived => format!("SURVIVED; expected {}", line.expect.join(" or ")),
         MutantVerdict::NotJudged => "NOT JUDGED".to_owned(),
         MutantVerdict::NotBuilt => "DOES NOT COMPILE".to_owned(),
-        MutantVerdict::Killed if line.equivalent => format!("{named}; DECLARED EQUIVALENT"),
+        MutantVerdict::Killed if line.equivalent => format!("{detectors}; DECLARED EQUIVALENT"),
         MutantVerdict::Killed if !line.as_expected => {
-            format!("{named}; EXPECTED {}", line.expect.join(" or "))
+            format!("{detectors}; EXPECTED {}", line.expect.join(" or "))
         }
-        MutantVerdict::Killed => named,
+        MutantVerdict::Killed => detectors,
     }
 }
 
@@ -146,7 +146,7 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
     let mut out = String::new();
     for (mutant, line) in mutants.iter().zip(lines).filter(|(_, line)| !line.is_ok()) {
         let expected = line.expect.join(" or ");
-        let what = match line.verdict {
+        let description = match line.verdict {
             MutantVerdict::Survived => format!("No scenario catches it, but {expected} should."),
             MutantVerdict::Killed if line.equivalent => {
                 "It is declared equivalent to the reference, but it is not.".to_owned()
@@ -157,7 +157,7 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
             MutantVerdict::NotJudged => "No scenario failed, but some gave no verdict.".to_owned(),
             MutantVerdict::NotBuilt => "It does not compile. Fix its edits.".to_owned(),
         };
-        let text = format!("{}: {} ({}) {what}", line.id, mutant.sentence, mutant.paper);
+        let text = format!("{}: {} ({}) {description}", line.id, mutant.description, mutant.paper);
         let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
         for finding in line.findings.iter().take(3) {
             let text = format!(
@@ -165,12 +165,12 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
                 finding.scenario,
                 finding.seeds - 1,
                 finding.label(),
-                finding.sentence()
+                finding.message()
             );
             let options = textwrap::Options::new(WIDTH).initial_indent("  ").subsequent_indent("    ");
             let _ = writeln!(out, "{}", textwrap::fill(&text, options));
         }
-        for line in line.compiler.iter().flat_map(|said| said.lines()).take(20) {
+        for line in line.compiler_output.iter().flat_map(|errors| errors.lines()).take(20) {
             let _ = writeln!(out, "  | {line}");
         }
     }
@@ -178,20 +178,20 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
 }
 
 /// Returns a paragraph that says how many mutants were killed, and after how many seeds.
-pub fn totals(head: &Header, lines: &[MutantLine]) -> String {
+pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
     let equivalent = lines.iter().filter(|line| line.equivalent).count();
-    let real: Vec<&MutantLine> = lines.iter().filter(|line| !line.equivalent).collect();
-    let count = |wanted: fn(&MutantLine) -> bool| real.iter().filter(|line| wanted(line)).count();
+    let bugs: Vec<&MutantLine> = lines.iter().filter(|line| !line.equivalent).collect();
+    let count = |predicate: fn(&MutantLine) -> bool| bugs.iter().filter(|line| predicate(line)).count();
     let killed = count(|line| line.verdict == MutantVerdict::Killed);
-    let mut seeds: Vec<u64> = real.iter().filter_map(|line| line.seeds).collect();
+    let mut seeds: Vec<u64> = bugs.iter().filter_map(|line| line.seeds).collect();
     seeds.sort_unstable();
     let median = match seeds.get(seeds.len().saturating_sub(1) / 2) {
-        Some(median) => format!(", after a median of {median} of {} seeds", head.seeds),
+        Some(median) => format!(", after a median of {median} of {} seeds", header.seeds),
         None => String::new(),
     };
     let mut text =
-        format!("{killed} of {} mutants killed by {} scenarios{median}.", real.len(), head.scenarios.len());
-    for (count, what) in [
+        format!("{killed} of {} mutants killed by {} scenarios{median}.", bugs.len(), header.scenarios.len());
+    for (count, label) in [
         (count(|line| line.verdict == MutantVerdict::Survived), "survived"),
         (count(|line| line.verdict == MutantVerdict::NotJudged), "not judged"),
         (count(|line| line.verdict == MutantVerdict::NotBuilt), "not compiled"),
@@ -199,7 +199,7 @@ pub fn totals(head: &Header, lines: &[MutantLine]) -> String {
         (equivalent, "declared equivalent"),
     ] {
         if count > 0 {
-            let _ = write!(text, " {count} {what}.");
+            let _ = write!(text, " {count} {label}.");
         }
     }
     text

@@ -16,8 +16,8 @@ use std::process::ExitCode;
 /// Runs the command.
 pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
-    let all = corpus::mutants(&course.files)?;
-    let mut mutants = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
+    let mutants = corpus::mutants(&course.files)?;
+    let mut mutants = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?;
     corpus::keep_with_scenarios(&mut mutants, |mutant| &mutant.package, &course.files, &arguments.scenario)?;
     if arguments.check {
         return check(&course, &mutants);
@@ -35,9 +35,9 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     }
 
     let json = arguments.format == Format::Json;
-    let heads = bench.headers(&course, seeds);
+    let headers = bench.headers(&course, seeds);
     if json {
-        heads.iter().for_each(|head| println!("{}", Line::Matrix(head.clone()).to_json()));
+        headers.iter().for_each(|header| println!("{}", Line::Matrix(header.clone()).to_json()));
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, mutant: &Mutant| {
@@ -45,7 +45,7 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
             true => attempt::run(suites, seeds, limits),
             false => attempt::run_until(suites, seeds, limits, |findings| as_expected(mutant, findings)),
         };
-        bench::attempt(bench.build_change(job, mutant.change())?, run).map(|tried| result_line(mutant, tried))
+        bench::attempt(bench.build_change(job, mutant.change())?, run).map(|trial| result_line(mutant, trial))
     };
     let mut lines = Vec::new();
     parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "mutants"), work, |line| {
@@ -57,10 +57,10 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
-        print!("{}", matrix::render_text(&heads, &mutants, &lines));
+        print!("{}", matrix::render_text(&headers, &mutants, &lines));
     }
-    let fine = lines.iter().all(MutantLine::is_ok);
-    Ok(if fine { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    let all_ok = lines.iter().all(MutantLine::is_ok);
+    Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Reports which mutants and variants do not compile.
@@ -70,11 +70,11 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
         mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change)).collect();
     let spinner = spinner(format!("checking {} mutants and variants", changes.len()));
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
-    let refused = combined::compile_errors(&mut tree, &course.files, &changes)?;
+    let failures = combined::compile_errors(&mut tree, &course.files, &changes)?;
     spinner.finish_and_clear();
-    refused.iter().for_each(|(id, said)| println!("{id} does not compile:\n{said}"));
-    println!("{} of {} mutants and variants compile", changes.len() - refused.len(), changes.len());
-    Ok(if refused.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    failures.iter().for_each(|(id, errors)| println!("{id} does not compile:\n{errors}"));
+    println!("{} of {} mutants and variants compile", changes.len() - failures.len(), changes.len());
+    Ok(if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Returns whether one of the expected rules or scenarios caught the mutant.
@@ -83,9 +83,13 @@ fn as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
 }
 
 /// Combines the findings into a result.
-pub fn result_line(mutant: &Mutant, tried: TrialResult) -> MutantLine {
-    let TrialResult { attempt: Attempt { mut findings, skipped: spared, .. }, compiler, build_ms, run_ms } =
-        tried;
+pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
+    let TrialResult {
+        attempt: Attempt { mut findings, skipped, .. },
+        compiler_output: compiler,
+        build_ms,
+        run_ms,
+    } = trial;
     let seeds = findings.iter().filter(|finding| finding.kills()).map(|finding| finding.seeds).min();
     let verdict = match (&compiler, seeds, &findings[..]) {
         (Some(_), ..) => MutantVerdict::NotBuilt,
@@ -109,8 +113,8 @@ pub fn result_line(mutant: &Mutant, tried: TrialResult) -> MutantLine {
         as_expected,
         equivalent: mutant.equivalent.is_some(),
         findings,
-        spared,
-        compiler,
+        skipped,
+        compiler_output: compiler,
         build_ms,
         run_ms,
     }

@@ -27,7 +27,7 @@ const WIDTH: usize = 130;
 pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let root = &course.workspace.root;
-    let mut all = results::load(&course.files)?;
+    let mut results_by_package = results::load(&course.files)?;
     let generated = match &arguments.generated {
         Some(file) => Summary::import(root, file)?,
         None => Summary::load(&course.files)?,
@@ -35,31 +35,34 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let default_path = root.join(PAGE);
     let path = arguments.out.as_deref().unwrap_or(&default_path);
     if arguments.check {
-        return check(&render(&all, &generated, &course.files), path);
+        return check(&render(&results_by_package, &generated, &course.files), path);
     }
     for file in arguments.matrix.iter().chain(&arguments.variants) {
-        results::import::lines(&course, file, &mut all)?;
+        results::import::lines(&course, file, &mut results_by_package)?;
     }
     if let Some(file) = &arguments.soak {
-        results::import::soak(&course, file, &mut all)?;
+        results::import::soak(&course, file, &mut results_by_package)?;
     }
     let new = arguments.matrix.is_some() || arguments.variants.is_some() || arguments.soak.is_some();
     if new || arguments.package.is_none() {
-        results::drop_deleted(&course.files, &mut all);
-        results::save(root, &all)?;
+        results::drop_deleted(&course.files, &mut results_by_package);
+        results::save(root, &results_by_package)?;
     }
     let Some(package) = &arguments.package else {
-        return write(&render(&all, &generated, &course.files), path);
+        return write(&render(&results_by_package, &generated, &course.files), path);
     };
-    let results = all.get(package).ok_or_else(|| {
-        let known: Vec<&str> = all.keys().map(String::as_str).collect();
-        CliError::usage(format!("no results for `{package}`; packages with results: {}", known.join(" and ")))
+    let results = results_by_package.get(package).ok_or_else(|| {
+        let known_packages: Vec<&str> = results_by_package.keys().map(String::as_str).collect();
+        CliError::usage(format!(
+            "no results for `{package}`; packages with results: {}",
+            known_packages.join(" and ")
+        ))
     })?;
     if new {
-        write(&render(&all, &generated, &course.files), &default_path)?;
+        write(&render(&results_by_package, &generated, &course.files), &default_path)?;
     }
     match &arguments.out {
-        Some(place) => write(&section(package, results), place),
+        Some(out) => write(&section(package, results), out),
         None => {
             print!("{}", section(package, results));
             Ok(ExitCode::SUCCESS)
@@ -67,25 +70,25 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     }
 }
 
-fn write(page: &str, place: &Path) -> Result<ExitCode, CliError> {
-    std::fs::write(place, page).map_err(|why| {
-        CliError::usage(format!("cannot write {}: {why}; choose another --out", place.display()))
+fn write(page: &str, path: &Path) -> Result<ExitCode, CliError> {
+    std::fs::write(path, page).map_err(|error| {
+        CliError::usage(format!("cannot write {}: {error}; choose another --out", path.display()))
     })?;
-    println!("Wrote {}.", place.display());
+    println!("Wrote {}.", path.display());
     Ok(ExitCode::SUCCESS)
 }
 
-fn check(page: &str, place: &Path) -> Result<ExitCode, CliError> {
-    let there = std::fs::read_to_string(place)
-        .map_err(|why| CliError::usage(format!("cannot read {}: {why}", place.display())))?;
-    if there != page {
+fn check(page: &str, path: &Path) -> Result<ExitCode, CliError> {
+    let stored = std::fs::read_to_string(path)
+        .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))?;
+    if stored != page {
         return Err(CliError::failed(format!(
             "{} does not match {}; update it with `cargo kit page`",
-            place.display(),
+            path.display(),
             results::RESULTS
         )));
     }
-    println!("{} matches {}.", place.display(), results::RESULTS);
+    println!("{} matches {}.", path.display(), results::RESULTS);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -125,32 +128,34 @@ Most wrong answers name another bug with the same symptom. `cargo kit mutants --
 ";
 
 /// Returns the whole page.
-pub fn render(all: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
-    let first = all.get_key_value(DEFAULT_PACKAGE).into_iter();
+pub fn render(results_by_package: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
+    let first = results_by_package.get_key_value(DEFAULT_PACKAGE).into_iter();
     let packages: Vec<_> =
-        first.chain(all.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
+        first.chain(results_by_package.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
     let mut page = INTRODUCTION.to_owned();
     page.push_str(
         "| package | bugs caught | alternatives accepted | failed reference runs |\n|---|---:|---:|---:|\n",
     );
     for (package, results) in &packages {
-        let (found, mistakes) = count_found(results);
+        let (caught, total) = count_found(results);
         let variants = flatten_batches(&results.variants);
-        let accepted = variants.iter().filter(|one| one.verdict == VariantVerdict::Passed).count();
-        let runs: u64 = flatten_batches(&results.soak).iter().map(|one| one.totals.runs).sum();
-        let failed: u64 = flatten_batches(&results.soak).iter().map(|one| one.totals.failed).sum();
-        let all = variants.len();
+        let accepted = variants.iter().filter(|variant| variant.verdict == VariantVerdict::Passed).count();
+        let runs: u64 = flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.runs).sum();
+        let failed: u64 = flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.failed).sum();
+        let variant_count = variants.len();
         let labs = labs(results);
         let runs = HumanCount(runs);
         let _ = writeln!(
             page,
-            "| `{package}`: {labs} | {found} of {mistakes} | {accepted} of {all} | {failed} of {runs} |"
+            "| `{package}`: {labs} | {caught} of {total} | {accepted} of {variant_count} | {failed} of {runs} |"
         );
     }
-    page.push_str(&unmeasured(all, files));
+    page.push_str(&unmeasured(results_by_package, files));
     page.push_str(&generated.section());
     page.push_str(REPORTS);
-    page.push_str(&costs::section(all.values().flat_map(|results| flatten_batches(&results.mutants))));
+    page.push_str(&costs::section(
+        results_by_package.values().flat_map(|results| flatten_batches(&results.mutants)),
+    ));
     for (package, results) in packages {
         let _ = write!(page, "\n{}", summary(package, results));
     }
@@ -158,11 +163,11 @@ pub fn render(all: &ResultsByPackage, generated: &Summary, files: &Files) -> Str
 }
 
 /// Returns a paragraph that says how many mutants and variants the table does not cover.
-fn unmeasured(all: &ResultsByPackage, files: &Files) -> String {
-    let mutants = all.values().flat_map(|results| flatten_batches(&results.mutants));
-    let variants = all.values().flat_map(|results| flatten_batches(&results.variants));
-    let measured_mutants: BTreeSet<&String> = mutants.map(|one| &one.id).collect();
-    let measured_variants: BTreeSet<&String> = variants.map(|one| &one.id).collect();
+fn unmeasured(results_by_package: &ResultsByPackage, files: &Files) -> String {
+    let mutants = results_by_package.values().flat_map(|results| flatten_batches(&results.mutants));
+    let variants = results_by_package.values().flat_map(|results| flatten_batches(&results.variants));
+    let measured_mutants: BTreeSet<&String> = mutants.map(|mutant| &mutant.id).collect();
+    let measured_variants: BTreeSet<&String> = variants.map(|variant| &variant.id).collect();
     let count =
         |folder| files.keys().filter(|path| path.starts_with(folder) && path.ends_with(".toml")).count();
     format!(
@@ -212,7 +217,7 @@ fn commits<T>(batches: &[Batch<T>]) -> String {
 /// Returns the parts of the course that the scenarios belong to.
 fn labs(results: &Results) -> String {
     let mut labs: Vec<&str> =
-        flatten_batches(&results.soak).iter().map(|one| part(&one.totals.name)).collect();
+        flatten_batches(&results.soak).iter().map(|scenario| part(&scenario.totals.name)).collect();
     labs.sort_unstable();
     labs.dedup();
     labs.join(", ")
@@ -225,17 +230,18 @@ fn part(scenario: &str) -> &str {
 /// Returns the number of bugs caught and the total number of bugs.
 fn count_found(results: &Results) -> (usize, usize) {
     let mutants = flatten_batches(&results.mutants);
-    let real = mutants.iter().filter(|one| one.equivalent.is_none());
-    let killed = real.clone().filter(|one| one.verdict == MutantVerdict::Killed);
-    (killed.count(), real.count())
+    let bugs = mutants.iter().filter(|mutant| mutant.equivalent.is_none());
+    let killed = bugs.clone().filter(|mutant| mutant.verdict == MutantVerdict::Killed);
+    (killed.count(), bugs.count())
 }
 
 /// Returns how many bugs are caught.
 fn bugs_section(results: &Results) -> String {
-    let (found, all) = count_found(results);
-    let at_once = flatten_batches(&results.mutants).iter().filter(|one| one.seeds == Some(1)).count();
+    let (caught, total) = count_found(results);
+    let first_seed_kills =
+        flatten_batches(&results.mutants).iter().filter(|mutant| mutant.seeds == Some(1)).count();
     format!(
-        "The tests catch {found} of {all} planted bugs, {at_once} of them with the first seed. {}\n",
+        "The tests catch {caught} of {total} planted bugs, {first_seed_kills} of them with the first seed. {}\n",
         commits(&results.mutants)
     )
 }
@@ -245,19 +251,20 @@ fn detectors(results: &Results) -> String {
     let mutants = flatten_batches(&results.mutants);
     let mut kinds: BTreeMap<(usize, String), usize> = BTreeMap::new();
     mutants.into_iter().filter_map(main_detector).for_each(|kind| *kinds.entry(kind).or_default() += 1);
-    let kinds: Vec<String> = kinds.into_iter().map(|((_, who), count)| format!("{who} ({count})")).collect();
+    let kinds: Vec<String> =
+        kinds.into_iter().map(|((_, detector), count)| format!("{detector} ({count})")).collect();
     textwrap::fill(&format!("What catches them: {}.", kinds.join("; ")), WIDTH) + "\n"
 }
 
 /// Returns the detector that catches a bug in the most scenarios, along with its sort position. The judge's rules come
 /// first, in catalogue order.
 fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
-    let (who, _) = mutant.named.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
+    let (detector, _) = mutant.detected_by.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
     let rules = tracecheck::rules();
-    if let Some(place) = rules.iter().position(|rule| rule.id == who) {
-        return Some((place, format!("rule {who}")));
+    if let Some(index) = rules.iter().position(|rule| rule.id == detector) {
+        return Some((index, format!("rule {detector}")));
     }
-    let who = match who.as_str() {
+    let detector = match detector.as_str() {
         "scenario" => "an expectation in a scenario".to_owned(),
         "panic" => "a panic in the code itself".to_owned(),
         "stuck" | "livelock" | "deadlock" | "time up" => {
@@ -268,7 +275,7 @@ fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
             None => format!("the simulation: {other}"),
         },
     };
-    Some((rules.len(), who))
+    Some((rules.len(), detector))
 }
 
 /// Returns the bugs that were missed or were caught in an unexpected way, with the reasons.
@@ -276,9 +283,9 @@ fn survivors(results: &Results) -> String {
     let mut out = "These survive:\n\n".to_owned();
     let before = out.len();
     for mutant in flatten_batches(&results.mutants) {
-        let why = match (mutant.verdict, &mutant.equivalent) {
-            (MutantVerdict::Survived, Some(why)) => {
-                format!("No run can distinguish it from the reference. {why}")
+        let reason = match (mutant.verdict, &mutant.equivalent) {
+            (MutantVerdict::Survived, Some(reason)) => {
+                format!("No run can distinguish it from the reference. {reason}")
             }
             (MutantVerdict::Killed, Some(_)) => "**It is declared equivalent, but it is not.**".to_owned(),
             (MutantVerdict::Killed, None) if !mutant.unexpected => continue,
@@ -289,7 +296,7 @@ fn survivors(results: &Results) -> String {
             (MutantVerdict::NotJudged, _) => "**Some scenarios gave no verdict.**".to_owned(),
             (MutantVerdict::NotBuilt, _) => "**It does not compile.**".to_owned(),
         };
-        let _ = writeln!(out, "- `{}`: {} {why}", mutant.id, mutant.mistake);
+        let _ = writeln!(out, "- `{}`: {} {reason}", mutant.id, mutant.description);
     }
     if out.len() == before {
         return "No planted bug survives.\n".to_owned();
@@ -299,10 +306,11 @@ fn survivors(results: &Results) -> String {
 
 /// Returns the section that lists the correct solutions that pass.
 fn variants_section(results: &Results) -> String {
-    let (passed, failed): (Vec<&VariantResult>, Vec<_>) =
-        flatten_batches(&results.variants).into_iter().partition(|one| one.verdict == VariantVerdict::Passed);
+    let (passed, failed): (Vec<&VariantResult>, Vec<_>) = flatten_batches(&results.variants)
+        .into_iter()
+        .partition(|variant| variant.verdict == VariantVerdict::Passed);
     let mut seeds: BTreeMap<u64, usize> = BTreeMap::new();
-    passed.iter().for_each(|one| *seeds.entry(one.seeds).or_default() += 1);
+    passed.iter().for_each(|variant| *seeds.entry(variant.seeds).or_default() += 1);
     let seeds = seeds.iter().rev().map(|(seeds, count)| format!("{count} with {} seeds", HumanCount(*seeds)));
     let mut out = format!(
         "{} correct alternatives pass every scenario: {}. {}\n",
@@ -320,16 +328,18 @@ fn variants_section(results: &Results) -> String {
 /// Returns how many times the reference ran, and how many runs failed.
 fn soak_section(results: &Results) -> String {
     let scenarios = flatten_batches(&results.soak);
-    let sum = |of: fn(&results::SoakResult) -> u64| scenarios.iter().map(|one| of(one)).sum::<u64>();
-    let days = sum(|one| one.totals.virtual_ns / 1_000_000) as f64 / 86_400_000.0;
+    let sum = |field: fn(&results::SoakResult) -> u64| {
+        scenarios.iter().map(|scenario| field(scenario)).sum::<u64>()
+    };
+    let days = sum(|scenario| scenario.totals.virtual_ns / 1_000_000) as f64 / 86_400_000.0;
     let mut out = format!(
         "The reference had {} runs of {} scenarios, of which {} failed: {days:.1} days of virtual time. {}\n",
-        HumanCount(sum(|one| one.totals.runs)),
+        HumanCount(sum(|scenario| scenario.totals.runs)),
         scenarios.len(),
-        sum(|one| one.totals.failed),
+        sum(|scenario| scenario.totals.failed),
         commits(&results.soak)
     );
-    for replay in scenarios.iter().flat_map(|one| &one.failures) {
+    for replay in scenarios.iter().flat_map(|scenario| &scenario.failures) {
         let _ = writeln!(out, "\n**Failed:** `{replay}`");
     }
     out

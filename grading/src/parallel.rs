@@ -17,7 +17,7 @@ pub fn for_each<T: Sync, R: Send>(
     items: &[T],
     bar: &ProgressBar,
     work: impl Fn(usize, &T) -> Result<R, CliError> + Sync,
-    mut done: impl FnMut(R),
+    mut on_result: impl FnMut(R),
 ) -> Result<(), CliError> {
     let next = AtomicUsize::new(0);
     let failed = Mutex::new(None);
@@ -46,13 +46,13 @@ pub fn for_each<T: Sync, R: Send>(
         }
         drop(sender);
         let mut results = BTreeMap::new();
-        let mut shown = 0;
+        let mut next_index = 0;
         for (number, result) in receiver {
             bar.inc(1);
             results.insert(number, result);
-            while let Some(result) = results.remove(&shown) {
-                bar.suspend(|| done(result));
-                shown += 1;
+            while let Some(result) = results.remove(&next_index) {
+                bar.suspend(|| on_result(result));
+                next_index += 1;
             }
         }
     });
@@ -67,8 +67,8 @@ fn claim_next<'a, T>(next: &AtomicUsize, items: &'a [T]) -> Option<(usize, &'a T
 }
 
 /// Creates a progress bar for `count` items.
-pub fn progress_bar(count: usize, what: &str) -> ProgressBar {
-    let template = format!("{{bar:30}} {{pos}}/{{len}} {what}  {{elapsed}} elapsed, {{eta}} left");
+pub fn progress_bar(count: usize, unit: &str) -> ProgressBar {
+    let template = format!("{{bar:30}} {{pos}}/{{len}} {unit}  {{elapsed}} elapsed, {{eta}} left");
     let style = ProgressStyle::with_template(&template);
     ProgressBar::new(count as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

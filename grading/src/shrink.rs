@@ -32,24 +32,28 @@ pub struct ShrinkResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<ShrunkLine>,
     /// Why there is no shrunk run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub why_not: Option<String>,
+    #[serde(rename = "why_not", default, skip_serializing_if = "Option::is_none")]
+    pub skip_reason: Option<String>,
     /// Whether the reference passes with the same plan.
-    pub sound: bool,
+    #[serde(rename = "sound")]
+    pub is_sound: bool,
     /// Wall-clock time spent shrinking, in milliseconds.
-    pub ms: u64,
+    #[serde(rename = "ms")]
+    pub duration_ms: u64,
 }
 
 /// Runs the command.
 pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
-    let all = corpus::mutants(&course.files)?;
-    let wanted = |mutant: &Mutant| {
+    let mutants = corpus::mutants(&course.files)?;
+    let is_selected = |mutant: &Mutant| {
         mutant.equivalent.is_none()
             && arguments.package.as_ref().is_none_or(|package| *package == mutant.package)
     };
-    let mutants: Vec<Mutant> =
-        corpus::select(all, |one| &one.id, &arguments.only, "mutant")?.into_iter().filter(wanted).collect();
+    let mutants: Vec<Mutant> = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?
+        .into_iter()
+        .filter(is_selected)
+        .collect();
     if mutants.is_empty() {
         return Err(CliError::usage("no mutants selected; choose others with --only or --package"));
     }
@@ -71,7 +75,7 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     if !json {
         print!("{}", render_text(&results));
     }
-    Ok(if results.iter().all(|result| result.sound) { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if results.iter().all(|result| result.is_sound) { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Builds the mutant, finds a failing run, and shrinks it.
@@ -81,36 +85,36 @@ fn shrink_mutant(
     mutant: &Mutant,
     arguments: &ShrinkArguments,
 ) -> Result<ShrinkResult, CliError> {
-    let nothing = |why: String| ShrinkResult {
+    let skipped = |reason: String| ShrinkResult {
         id: mutant.id.clone(),
         shrunk: None,
-        why_not: Some(why),
-        sound: true,
-        ms: 0,
+        skip_reason: Some(reason),
+        is_sound: true,
+        duration_ms: 0,
     };
     let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.0 {
         BuildOutcome::Suites(suites) => suites,
-        BuildOutcome::CompileError(_) => return Ok(nothing("it does not compile".to_owned())),
+        BuildOutcome::CompileError(_) => return Ok(skipped("it does not compile".to_owned())),
     };
     let Some((suite, scenario, seed)) = find_failing_run(&suites, mutant, arguments)? else {
         let seeds = arguments.seeds;
-        return Ok(nothing(format!("no seeded scenario fails as expected with {seeds} seeds")));
+        return Ok(skipped(format!("no seeded scenario fails as expected with {seeds} seeds")));
     };
-    let began = Instant::now();
+    let started_at = Instant::now();
     let shrunk = match suite.binary.shrink(&scenario, seed, None) {
         Ok(shrunk) => shrunk,
-        Err(error) => return Ok(nothing(error.sentence)),
+        Err(error) => return Ok(skipped(error.sentence)),
     };
-    let ms = elapsed_ms(began);
+    let duration_ms = elapsed_ms(started_at);
     let plan = Schedule::from_shrunk(&shrunk, None).plan;
-    let mut sound = false;
+    let mut is_sound = false;
     for Suite { binary, scenarios } in &bench.reference[&mutant.package] {
-        if scenarios.iter().any(|listed| listed.name == scenario) {
+        if scenarios.iter().any(|candidate| candidate.name == scenario) {
             let key = binary.run_with_plan((&scenario, seed), &plan, "nothing", None)?.key;
-            sound = key.as_ref() != Some(&shrunk.key);
+            is_sound = key.as_ref() != Some(&shrunk.key);
         }
     }
-    Ok(ShrinkResult { id: mutant.id.clone(), shrunk: Some(shrunk), why_not: None, sound, ms })
+    Ok(ShrinkResult { id: mutant.id.clone(), shrunk: Some(shrunk), skip_reason: None, is_sound, duration_ms })
 }
 
 /// Returns the suite, scenario and seed of a run that fails as expected: the first one or, with `--largest`, the one
@@ -122,29 +126,30 @@ fn find_failing_run<'a>(
 ) -> Result<Option<(&'a Suite, String, u64)>, CliError> {
     let mut largest = None;
     for suite in suites {
-        for listed in suite.scenarios.iter().filter(|listed| listed.seeded) {
-            let names = vec![listed.name.clone()];
+        for candidate in suite.scenarios.iter().filter(|candidate| candidate.seeded) {
+            let names = vec![candidate.name.clone()];
             let seeds = Seeds::UntilFailure(arguments.seeds.get());
             let request = Request { names, seeds, jobs: 1, traces: Traces::Never };
-            let mut found = None;
+            let mut failure = None;
             suite.binary.run_within(&request, Some(RUN_TIMEOUT), |line| {
-                let seen = line.cause.filter(|cause| {
+                let cause = line.cause.filter(|cause| {
                     line.verdict == RunVerdict::Fail && cause.kind != CauseKind::NotImplemented
                 });
-                if let Some(cause) = seen {
+                if let Some(cause) = cause {
                     let scenario = line.scenario;
                     let seeds = line.seed + 1;
-                    let finding = Finding { scenario, seeds, seen: Observation::Failed(cause), report: None };
-                    found = Some((finding, line.events));
+                    let finding =
+                        Finding { scenario, seeds, observation: Observation::Failed(cause), report: None };
+                    failure = Some((finding, line.events));
                 }
             })?;
             let expected = |finding: &Finding| mutant.expect.iter().any(|expected| finding.matches(expected));
-            let Some((finding, events)) = found.filter(|(finding, _)| expected(finding)) else { continue };
+            let Some((finding, events)) = failure.filter(|(finding, _)| expected(finding)) else { continue };
             let run = (suite, finding.scenario, finding.seeds - 1);
             if !arguments.largest {
                 return Ok(Some(run));
             }
-            if largest.as_ref().is_none_or(|(most, _)| events > *most) {
+            if largest.as_ref().is_none_or(|(max_events, _)| events > *max_events) {
                 largest = Some((events, run));
             }
         }
@@ -157,13 +162,13 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
     let mut out = String::new();
     for result in results {
         let Some(shrunk) = &result.shrunk else {
-            let why = result.why_not.as_deref().unwrap_or("unknown reason");
-            out.push_str(&format!("{}: not shrunk: {why}\n", result.id));
+            let reason = result.skip_reason.as_deref().unwrap_or("unknown reason");
+            out.push_str(&format!("{}: not shrunk: {reason}\n", result.id));
             continue;
         };
-        let sound = if result.sound { "" } else { "  THE REFERENCE FAILS TOO" };
+        let is_sound = if result.is_sound { "" } else { "  THE REFERENCE FAILS TOO" };
         out.push_str(&format!(
-            "{}: {} in {}, seed {}{sound}\n",
+            "{}: {} in {}, seed {}{is_sound}\n",
             result.id, shrunk.key, shrunk.scenario, shrunk.seed
         ));
         let runs = if shrunk.exhausted { "runs (the maximum)" } else { "runs" };
@@ -171,7 +176,7 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
             "    {}; {} {runs}, {:.1} s\n",
             labs::shrink::changes(shrunk).replace('\u{a0}', " "),
             shrunk.runs,
-            result.ms as f64 / 1e3
+            result.duration_ms as f64 / 1e3
         ));
     }
     out.push_str(&medians(results));
@@ -180,8 +185,9 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
 
 /// Summarizes how much the runs shrank, and how many are invalid because the reference fails them too.
 fn medians(results: &[ShrinkResult]) -> String {
-    let median = |of: &dyn Fn(&ShrunkLine, u64) -> u64| {
-        let values = results.iter().filter_map(|result| Some(of(result.shrunk.as_ref()?, result.ms)));
+    let median = |field: &dyn Fn(&ShrunkLine, u64) -> u64| {
+        let values =
+            results.iter().filter_map(|result| Some(field(result.shrunk.as_ref()?, result.duration_ms)));
         let mut values: Vec<u64> = values.collect();
         values.sort_unstable();
         values.get(values.len() / 2).copied().unwrap_or(0)
@@ -192,14 +198,14 @@ fn medians(results: &[ShrinkResult]) -> String {
         ("lost or delayed messages", median(&|run, _| run.before.losses), median(&|run, _| run.after.losses)),
         ("clients", median(&|run, _| run.before.clients), median(&|run, _| run.after.clients)),
     ];
-    let sizes = sizes.map(|(what, before, after)| format!("{what} {before} → {after}")).join(", ");
+    let sizes = sizes.map(|(label, before, after)| format!("{label} {before} → {after}")).join(", ");
     format!(
         "\n{} of {} mutants shrunk. Medians: {sizes}; {} runs, {:.1} s.\nThe reference fails in the same way on {} \
          of the plans.\n",
         results.iter().filter(|result| result.shrunk.is_some()).count(),
         results.len(),
         median(&|run, _| run.runs),
-        median(&|_, ms| ms) as f64 / 1e3,
-        results.iter().filter(|result| !result.sound).count(),
+        median(&|_, duration_ms| duration_ms) as f64 / 1e3,
+        results.iter().filter(|result| !result.is_sound).count(),
     )
 }

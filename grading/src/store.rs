@@ -28,7 +28,8 @@ pub struct StoreMutant {
     #[serde(skip)]
     pub id: String,
     /// A one-sentence description of the bug.
-    pub sentence: String,
+    #[serde(rename = "sentence")]
+    pub description: String,
     /// Its edits.
     #[serde(rename = "edit")]
     pub edits: Vec<Edit>,
@@ -59,9 +60,10 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
         let start = Instant::now();
         let finding = first_failure(&suites, Seeds::UntilFailure(arguments.seeds.get()))?;
         let seconds = start.elapsed().as_secs();
-        let Some(Finding { seeds, seen: Observation::Failed(cause), .. }) = finding.filter(Finding::kills)
+        let Some(Finding { seeds, observation: Observation::Failed(cause), .. }) =
+            finding.filter(Finding::kills)
         else {
-            println!("{}: NOT FOUND in {seconds} s\n  {}", mutant.id, mutant.sentence);
+            println!("{}: NOT FOUND in {seconds} s\n  {}", mutant.id, mutant.description);
             survivors += 1;
             continue;
         };

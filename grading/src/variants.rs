@@ -29,15 +29,15 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     let bench = TestBench::set_up(&course, config)?;
 
     let json = arguments.format == Format::Json;
-    let heads = bench.headers(&course, seeds);
+    let headers = bench.headers(&course, seeds);
     if json {
-        heads.iter().for_each(|head| println!("{}", Line::Variants(head.clone()).to_json()));
+        headers.iter().for_each(|header| println!("{}", Line::Variants(header.clone()).to_json()));
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
         let run = |suites: &[Suite]| attempt::run(suites, seeds, limits);
         let built = bench.build_change(job, variant.change())?;
-        bench::attempt(built, run).map(|tried| result_line(variant, seeds, tried))
+        bench::attempt(built, run).map(|trial| result_line(variant, seeds, trial))
     };
     let mut lines = Vec::new();
     parallel::for_each(jobs, &variants, &parallel::progress_bar(variants.len(), "variants"), work, |line| {
@@ -49,7 +49,7 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
-        print!("{}", render_text(&heads, &variants, &lines));
+        print!("{}", render_text(&headers, &variants, &lines));
     }
     let passed = lines.iter().all(|line| line.verdict == VariantVerdict::Passed);
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(1) })
@@ -60,8 +60,8 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
 /// # Errors
 /// Returns an error if there are none, or if `--scenario` matches no scenario that they run.
 fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<Vec<Variant>, CliError> {
-    let all = corpus::variants(&course.files)?;
-    let mut variants = corpus::select(all, |one| &one.id, &arguments.only, "variant")?;
+    let variants = corpus::variants(&course.files)?;
+    let mut variants = corpus::select(variants, |variant| &variant.id, &arguments.only, "variant")?;
     if let Some(package) = &arguments.under {
         variants = variants_for_package(variants, package)?;
     }
@@ -76,16 +76,17 @@ fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<V
 
 /// Returns the raft variants that can also run the scenarios of `package`, which builds on raft.
 fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Variant>, CliError> {
-    let stands_on_raft = fingerprint::tested_dirs(package).iter().any(|folder| folder == "raft/src/");
-    if package == corpus::DEFAULT_PACKAGE || !stands_on_raft {
+    let depends_on_raft = fingerprint::tested_dirs(package).iter().any(|folder| folder == "raft/src/");
+    if package == corpus::DEFAULT_PACKAGE || !depends_on_raft {
         return Err(CliError::usage(format!(
             "`{package}` has no scenarios that build on raft; --under accepts `kvserver`"
         )));
     }
-    let able = |variant: &Variant| variant.package == corpus::DEFAULT_PACKAGE && variant.only_raft.is_none();
-    let below = variants.into_iter().filter(able);
+    let is_compatible =
+        |variant: &Variant| variant.package == corpus::DEFAULT_PACKAGE && variant.only_raft.is_none();
+    let compatible = variants.into_iter().filter(is_compatible);
     let variants: Vec<Variant> =
-        below.map(|variant| Variant { package: package.to_owned(), ..variant }).collect();
+        compatible.map(|variant| Variant { package: package.to_owned(), ..variant }).collect();
     match variants.is_empty() {
         true => Err(CliError::usage(
             "--under runs only raft variants that do not set `only_raft`, but --only selects none of those",
@@ -95,8 +96,9 @@ fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Var
 }
 
 /// Combines the findings into a result.
-pub fn result_line(variant: &Variant, seeds: u64, tried: TrialResult) -> VariantLine {
-    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler, build_ms, run_ms } = tried;
+pub fn result_line(variant: &Variant, seeds: u64, trial: TrialResult) -> VariantLine {
+    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler_output: compiler, build_ms, run_ms } =
+        trial;
     let verdict = match (&compiler, &findings[..]) {
         (Some(_), _) => VariantVerdict::NotBuilt,
         (None, []) => VariantVerdict::Passed,
@@ -110,38 +112,38 @@ pub fn result_line(variant: &Variant, seeds: u64, tried: TrialResult) -> Variant
         verdict,
         runs,
         findings,
-        compiler,
+        compiler_output: compiler,
         build_ms,
         run_ms,
     }
 }
 
 /// Returns the text output: a line for each variant, then the failures, each with its first report.
-pub fn render_text(heads: &[Header], variants: &[Variant], lines: &[VariantLine]) -> String {
+pub fn render_text(headers: &[Header], variants: &[Variant], lines: &[VariantLine]) -> String {
     let mut out = format!("{:<34} {:>7}  {:>6}  verdict\n", "variant", "runs", "wall");
     for line in lines {
-        let wall = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
+        let wall_time = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
         let id: String = line.id.chars().take(34).collect();
-        let _ = writeln!(out, "{id:<34} {:>7}  {wall:>6}  {}", line.runs, verdict(line));
+        let _ = writeln!(out, "{id:<34} {:>7}  {wall_time:>6}  {}", line.runs, verdict(line));
     }
     for (variant, line) in
         variants.iter().zip(lines).filter(|(_, line)| line.verdict != VariantVerdict::Passed)
     {
-        let text = format!("{}: {} {}", line.id, variant.sentence, variant.allows);
+        let text = format!("{}: {} {}", line.id, variant.description, variant.justification);
         let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
         for finding in &line.findings {
             let text = format!("{} with seed {}: {}", finding.scenario, finding.seeds - 1, finding.label());
             let _ = writeln!(out, "  {text}");
         }
         let first = line.findings.first();
-        let report = first.map(|finding| finding.report.as_deref().unwrap_or(finding.sentence()));
-        for text in report.iter().chain(&line.compiler.as_deref()) {
+        let report = first.map(|finding| finding.report.as_deref().unwrap_or(finding.message()));
+        for text in report.iter().chain(&line.compiler_output.as_deref()) {
             let _ = writeln!(out, "\n{}", textwrap::indent(text.trim_end(), "  | "));
         }
     }
     out.push('\n');
-    for head in heads {
-        let of_package = lines.iter().filter(|line| line.package == head.package).cloned();
+    for header in headers {
+        let of_package = lines.iter().filter(|line| line.package == header.package).cloned();
         let _ = writeln!(out, "{}", totals(&of_package.collect::<Vec<_>>()));
     }
     out
@@ -165,10 +167,11 @@ pub fn totals(lines: &[VariantLine]) -> String {
     for line in lines.iter().filter(|line| line.verdict == VariantVerdict::Passed) {
         *passed.entry(line.seeds).or_default() += 1;
     }
-    let with: Vec<String> =
+    let seed_counts: Vec<String> =
         passed.iter().rev().map(|(seeds, count)| format!("{count} with {seeds} seeds")).collect();
-    let with = if with.is_empty() { String::new() } else { format!(" ({})", with.join(", ")) };
+    let seed_counts =
+        if seed_counts.is_empty() { String::new() } else { format!(" ({})", seed_counts.join(", ")) };
     let runs: u64 = lines.iter().map(|line| line.runs).sum();
     let passed: usize = passed.values().sum();
-    format!("{passed} of {} correct variants passed every scenario{with}: {runs} runs.", lines.len())
+    format!("{passed} of {} correct variants passed every scenario{seed_counts}: {runs} runs.", lines.len())
 }

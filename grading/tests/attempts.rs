@@ -70,7 +70,7 @@ fn unmet() -> Ending {
     })
 }
 
-fn run(seed: u64, ending: Ending) -> Run {
+fn run(seed: u64, extension: Ending) -> Run {
     let header = Header {
         schema: SCHEMA,
         run: RunId { name: "made up".to_owned(), seed },
@@ -80,13 +80,13 @@ fn run(seed: u64, ending: Ending) -> Run {
         scripted: vec![],
         durability: Durability::Assumed,
     };
-    Run::from_records(header, vec![], ending)
+    Run::from_records(header, vec![], extension)
 }
 
 fn suite() -> Suite {
-    let this = std::env::current_exe().expect("a running program has a path");
+    let program = std::env::current_exe().expect("a running program has a path");
     let directory = std::env::current_dir().expect("a running program has a working directory");
-    let binary = Binary::at(this, directory);
+    let binary = Binary::at(program, directory);
     let scenarios = binary.list().expect("it lists its scenarios");
     Suite { binary, scenarios }
 }
@@ -98,8 +98,8 @@ fn run_attempt(limits: Limits) -> Attempt {
 /// A scenario that crashes or hangs does not affect the others, and is reported with its name and seed.
 fn a_crash_or_hang_does_not_affect_other_scenarios() -> Result<(), String> {
     let limits = Limits { per_run: Duration::from_secs(3), total: Duration::from_secs(600), parallelism: 2 };
-    let Attempt { findings, runs, skipped: spared } = run_attempt(limits);
-    let short =
+    let Attempt { findings, runs, skipped } = run_attempt(limits);
+    let summarize =
         |finding: &Finding| (finding.scenario.clone(), finding.seeds, finding.label(), finding.kills());
     let expected = [
         ("lab2a_02_dies", 3, "died", true),
@@ -109,11 +109,13 @@ fn a_crash_or_hang_does_not_affect_other_scenarios() -> Result<(), String> {
     ];
     let expected =
         expected.map(|(name, seeds, label, kills)| (name.to_owned(), seeds, label.to_owned(), kills));
-    assert_eq!(findings.iter().map(short).collect::<Vec<_>>(), expected);
-    assert_eq!((runs, spared), (5 + 2 + 4 + 1 + 1 + 5, None));
-    let Observation::Died(sentence) = &findings[0].seen else { return Err(format!("{:?}", findings[0])) };
-    assert!(sentence.contains("right after lab2a_02_dies with seed 1"), "{sentence}");
-    assert_eq!(findings[2].seen, Observation::NotJudged("no verdict within 3 s".to_owned()));
+    assert_eq!(findings.iter().map(summarize).collect::<Vec<_>>(), expected);
+    assert_eq!((runs, skipped), (5 + 2 + 4 + 1 + 1 + 5, None));
+    let Observation::Died(message) = &findings[0].observation else {
+        return Err(format!("{:?}", findings[0]));
+    };
+    assert!(message.contains("right after lab2a_02_dies with seed 1"), "{message}");
+    assert_eq!(findings[2].observation, Observation::NotJudged("no verdict within 3 s".to_owned()));
     Ok(())
 }
 
@@ -129,28 +131,29 @@ fn the_total_time_limit_applies() -> Result<(), String> {
 fn sufficient_findings_skip_the_remaining_runs() -> Result<(), String> {
     let limits = Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(600), parallelism: 2 };
     let mut suite = suite();
-    suite.scenarios.retain(|one| !one.name.ends_with("hangs"));
+    suite.scenarios.retain(|scenario| !scenario.name.ends_with("hangs"));
     let suites = [suite];
-    let until = |wanted: &str| {
-        let enough = |found: &[Finding]| found.iter().any(|finding| finding.scenario == wanted);
-        attempt::run_until(&suites, 5, limits, enough).expect("the program can be started")
+    let run_until = |expected: &str| {
+        let is_sufficient =
+            |findings: &[Finding]| findings.iter().any(|finding| finding.scenario == expected);
+        attempt::run_until(&suites, 5, limits, is_sufficient).expect("the program can be started")
     };
 
-    let Attempt { findings, runs, skipped: spared } = until("lab2a_02_dies");
+    let Attempt { findings, runs, skipped } = run_until("lab2a_02_dies");
     let names: Vec<&str> = findings.iter().map(|finding| finding.scenario.as_str()).collect();
     assert_eq!(
         (names, runs),
         (vec!["lab2a_02_dies"], 3 + 2 + 3 + 3),
         "three seeds each, because it crashes with the third"
     );
-    assert_eq!(spared, Some(SkippedRuns { seeds: 3, not_run: vec!["lab2a_05_script".to_owned()] }));
+    assert_eq!(skipped, Some(SkippedRuns { seeds: 3, not_run: vec!["lab2a_05_script".to_owned()] }));
 
-    let Attempt { runs, skipped: spared, .. } =
+    let Attempt { runs, skipped, .. } =
         attempt::run_until(&suites, 5, limits, |_| true).expect("the program can be started");
-    assert_eq!((runs, spared.map(|spared| spared.seeds)), (4, Some(1)), "one seed can be enough");
+    assert_eq!((runs, skipped.map(|skipped| skipped.seeds)), (4, Some(1)), "one seed can be enough");
 
-    let whole = attempt::run(&suites, 5, limits).expect("the program can be started");
-    assert_eq!(until("lab2a_03_fails"), whole, "this scenario fails with the fourth seed");
-    assert_eq!(until("missing"), whole);
+    let complete = attempt::run(&suites, 5, limits).expect("the program can be started");
+    assert_eq!(run_until("lab2a_03_fails"), complete, "this scenario fails with the fourth seed");
+    assert_eq!(run_until("missing"), complete);
     Ok(())
 }

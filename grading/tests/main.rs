@@ -9,8 +9,8 @@ mod log;
 mod matrix;
 mod modules;
 mod page;
-mod refused;
 mod reports;
+mod source_check;
 
 use grading::corpus::Mutant;
 use grading::edit::Edit;
@@ -36,7 +36,7 @@ fn mutant(id: &str, expect: &[&str]) -> Mutant {
     Mutant {
         id: id.to_owned(),
         package: "raft".to_owned(),
-        sentence: "A server votes again in a term in which it has already voted.".to_owned(),
+        description: "A server votes again in a term in which it has already voted.".to_owned(),
         paper: "§5.2".to_owned(),
         expect: expect.iter().map(|name| (*name).to_owned()).collect(),
         equivalent: expect.is_empty().then(|| "Nothing reads it.".to_owned()),
@@ -46,7 +46,7 @@ fn mutant(id: &str, expect: &[&str]) -> Mutant {
     }
 }
 
-fn head() -> Header {
+fn header() -> Header {
     let names = ["lab2a_01_first_leader", "lab2a_02_votes_once", "lab2b_01_agree", "lab2b_05_figure8"];
     Header {
         points: [("lab2a_02_votes_once".to_owned(), 2), ("lab2b_05_figure8".to_owned(), 5)].into(),
@@ -55,20 +55,21 @@ fn head() -> Header {
         commit: Some("c0ffee1".to_owned()),
         seeds: 10,
         scenarios: names.map(str::to_owned).to_vec(),
-        once: vec!["lab2a_02_votes_once".to_owned()],
+        unseeded: vec!["lab2a_02_votes_once".to_owned()],
     }
 }
 
 fn rule_finding(scenario: &str, seeds: u64, rule: &str) -> Finding {
-    let sentence = format!("{rule} was broken.");
-    let cause = Cause { kind: CauseKind::Rule, rule: Some(rule.to_owned()), sentence, loses_data: false };
-    Finding { scenario: scenario.to_owned(), seeds, seen: Observation::Failed(cause), report: None }
+    let message = format!("{rule} was broken.");
+    let cause =
+        Cause { kind: CauseKind::Rule, rule: Some(rule.to_owned()), sentence: message, loses_data: false };
+    Finding { scenario: scenario.to_owned(), seeds, observation: Observation::Failed(cause), report: None }
 }
 
 fn expectation_finding(scenario: &str, seeds: u64) -> Finding {
-    let sentence = "No leader was elected for 5 s.".to_owned();
-    let cause = Cause { kind: CauseKind::Expectation, rule: None, sentence, loses_data: false };
-    Finding { scenario: scenario.to_owned(), seeds, seen: Observation::Failed(cause), report: None }
+    let message = "No leader was elected for 5 s.".to_owned();
+    let cause = Cause { kind: CauseKind::Expectation, rule: None, sentence: message, loses_data: false };
+    Finding { scenario: scenario.to_owned(), seeds, observation: Observation::Failed(cause), report: None }
 }
 
 fn line(id: &str, verdict: MutantVerdict, findings: Vec<Finding>) -> MutantLine {
@@ -81,8 +82,8 @@ fn line(id: &str, verdict: MutantVerdict, findings: Vec<Finding>) -> MutantLine 
         as_expected: true,
         equivalent: false,
         findings,
-        spared: None,
-        compiler: None,
+        skipped: None,
+        compiler_output: None,
         build_ms: 1_400,
         run_ms: 2_000,
     }

@@ -23,13 +23,13 @@ fn assert_accepted(release: &str) {
     testkit::program("git");
     let git = Git::at(Path::new(env!("CARGO_MANIFEST_DIR")));
     let show = |path: &str| git.run(&["show", &format!("{release}:{path}")]);
-    let Ok(list) = show(PATH) else {
+    let Ok(text) = show(PATH) else {
         testkit::missing(format!("this checkout lacks commit {release}; run `git fetch --unshallow`"))
     };
-    let list = StudentFiles::parse(&list).expect("the list is readable");
-    assert!(!list.files().is_empty());
-    for path in list.files() {
-        let found = find_forbidden(path, &show(path).expect("a listed file was released"));
-        assert!(found.is_empty(), "{path}: {}", found[0]);
+    let student_files = StudentFiles::parse(&text).expect("the list is readable");
+    assert!(!student_files.files().is_empty());
+    for path in student_files.files() {
+        let violations = find_forbidden(path, &show(path).expect("a listed file was released"));
+        assert!(violations.is_empty(), "{path}: {}", violations[0]);
     }
 }

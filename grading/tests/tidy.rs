@@ -26,22 +26,22 @@ fn read_files(suffix: &str) -> Vec<(String, String)> {
 }
 
 /// Fails if there are any problems, and lists all of them.
-fn assert_no_problems(complaints: Vec<String>) {
-    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+fn assert_no_problems(problems: Vec<String>) {
+    assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
 #[test]
 fn source_files_are_short_and_have_a_header() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (name, text) in read_files(".rs") {
         if !text.trim_start().starts_with("//!") {
-            complaints.push(format!("{name} does not start with a //! line that describes it"));
+            problems.push(format!("{name} does not start with a //! line that describes it"));
         }
         if text.lines().count() > MAX_FILE_LINES {
-            complaints.push(format!("{name} has more than {MAX_FILE_LINES} lines"));
+            problems.push(format!("{name} has more than {MAX_FILE_LINES} lines"));
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 #[test]
@@ -55,17 +55,17 @@ fn sources_contain_no_leftovers_or_machine_names() {
         ["/ho", "me/"],
         ["/wo", "rk/"],
     ];
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (name, text) in text_files() {
         for (number, line) in text.lines().enumerate() {
             for word in banned.map(|parts| parts.concat()) {
                 if line.contains(&word) {
-                    complaints.push(format!("{name}:{}: `{word}`", number + 1));
+                    problems.push(format!("{name}:{}: `{word}`", number + 1));
                 }
             }
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 const BANNED_IN_CORE: [&str; 9] =
@@ -73,13 +73,13 @@ const BANNED_IN_CORE: [&str; 9] =
 
 #[test]
 fn core_and_simulated_code_are_deterministic() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     let mut ban = |name: &str, text: &str, words: &[&str]| {
         for (number, line) in
             text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//"))
         {
             for word in words.iter().filter(|word| line.contains(**word)) {
-                complaints.push(format!("{name}:{}: `{word}` is not allowed", number + 1));
+                problems.push(format!("{name}:{}: `{word}` is not allowed", number + 1));
             }
         }
     };
@@ -96,7 +96,7 @@ fn core_and_simulated_code_are_deterministic() {
         let is_real = |path: &str| ["node.rs", "node/thread.rs", "offline.rs"].contains(&path);
         if name.strip_prefix("kvserver/node/src/").is_some_and(|path| !is_real(path)) {
             let (code, _) = text.split_once("#[cfg(test)]\nmod ").unwrap_or((text, ""));
-            let real = [
+            let banned = [
                 "std::fs",
                 "std::thread",
                 "time::SystemTime",
@@ -104,10 +104,10 @@ fn core_and_simulated_code_are_deterministic() {
                 "tokio::net",
                 "cfg(test)",
             ];
-            ban(name, code, &real);
+            ban(name, code, &banned);
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 /// Each crate, and the crates that it may depend on, not counting tests.
@@ -166,7 +166,7 @@ fn crate_dependencies_follow_the_architecture() {
     let packages = metadata["packages"].as_array().expect("the output lists packages");
     let packages: Vec<_> = packages.iter().filter(|package| is_kit(&package["id"])).collect();
     let members: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
-    let count = |list: &str| metadata[list].as_array().into_iter().flatten().filter(|id| is_kit(id)).count();
+    let count = |key: &str| metadata[key].as_array().into_iter().flatten().filter(|id| is_kit(id)).count();
     assert_eq!(
         count("workspace_default_members") + 1,
         members.len(),
@@ -174,24 +174,27 @@ fn crate_dependencies_follow_the_architecture() {
     );
     let allowed = ALLOWED_DEPENDENCIES.lines().filter_map(|line| line.split_once(':'));
     let allowed: BTreeMap<&str, Vec<&str>> =
-        allowed.map(|(name, list)| (name, list.split_whitespace().collect())).collect();
+        allowed.map(|(name, dependencies)| (name, dependencies.split_whitespace().collect())).collect();
     assert_eq!(
         members,
         allowed.keys().copied().collect::<BTreeSet<_>>(),
         "a crate was added or removed; update this list"
     );
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for package in packages {
         let name = package["name"].as_str().unwrap_or_default();
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            let on = dependency["name"].as_str().unwrap_or_default();
+            let dependency_name = dependency["name"].as_str().unwrap_or_default();
             let kind = dependency["kind"].as_str();
-            if kind != Some("dev") && members.contains(on) && !allowed[name].contains(&on) {
-                complaints.push(format!("{name} must not depend on {on}"));
+            if kind != Some("dev")
+                && members.contains(dependency_name)
+                && !allowed[name].contains(&dependency_name)
+            {
+                problems.push(format!("{name} must not depend on {dependency_name}"));
             }
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 /// Returns the dependencies of the selected packages, with their features.
@@ -227,24 +230,26 @@ fn production_servers_do_not_contain_the_simulation() {
 /// for `cargo labs`. If this test fails, add the feature to the workspace's dependency list.
 #[test]
 fn all_commands_share_dependency_builds() {
-    let all = cargo_tree("normal,build,dev", &[]);
-    let of = |package: &&str| {
-        cargo_tree("normal,build,dev", &["--package", package]).into_iter().filter(|one| !all.contains(one))
+    let workspace_tree = cargo_tree("normal,build,dev", &[]);
+    let differences = |package: &&str| {
+        cargo_tree("normal,build,dev", &["--package", package])
+            .into_iter()
+            .filter(|line| !workspace_tree.contains(line))
     };
-    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(of).collect());
+    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(differences).collect());
     // The cargo aliases and lab 5 build programs without the dev-dependencies.
     assert_no_problems(
-        cargo_tree("normal,build", &[]).into_iter().filter(|one| !all.contains(one)).collect(),
+        cargo_tree("normal,build", &[]).into_iter().filter(|line| !workspace_tree.contains(line)).collect(),
     );
 }
 
 #[test]
 fn lints_are_inherited_and_unsafe_code_is_confined() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (name, text) in read_files("Cargo.toml") {
-        let own = name == "labrpc/interpose/Cargo.toml" && text.contains("unsafe_code = \"deny\"");
-        if text.contains("[package]") && !text.contains("[lints]\nworkspace = true") && !own {
-            complaints.push(format!("{name} does not inherit the workspace's lints"));
+        let has_own_lints = name == "labrpc/interpose/Cargo.toml" && text.contains("unsafe_code = \"deny\"");
+        if text.contains("[package]") && !text.contains("[lints]\nworkspace = true") && !has_own_lints {
+            problems.push(format!("{name} does not inherit the workspace's lints"));
         }
     }
     let mut lines = 0;
@@ -256,26 +261,27 @@ fn lints_are_inherited_and_unsafe_code_is_confined() {
         if allowed {
             lines += text.lines().filter(code).count();
         }
-        let has = text.lines().filter(code).any(|line| line.contains("unsafe ") || line.contains("unsafe("));
-        if has && !allowed {
-            complaints.push(format!("{name} has unsafe code; only linux.rs and allocator.rs may"));
+        let has_unsafe =
+            text.lines().filter(code).any(|line| line.contains("unsafe ") || line.contains("unsafe("));
+        if has_unsafe && !allowed {
+            problems.push(format!("{name} has unsafe code; only linux.rs and allocator.rs may"));
         }
     }
     if !(1..=MAX_UNSAFE_LINES).contains(&lines) {
-        complaints.push(format!(
+        problems.push(format!(
             "the files with unsafe code have {lines} lines; the maximum is {MAX_UNSAFE_LINES}"
         ));
     }
     let workspace = fs::read_to_string(root().join("Cargo.toml")).expect("the workspace has a manifest");
     assert!(workspace.contains("unsafe_code = \"forbid\""));
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 #[test]
 fn documents_refer_to_existing_files_and_aliases() {
     let config =
         fs::read_to_string(root().join(".cargo/config.toml")).expect("the file with the aliases exists");
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
     for (name, text) in
         read_files(".md").into_iter().filter(|(name, _)| !name.ends_with("instructors/extend.md"))
@@ -283,18 +289,18 @@ fn documents_refer_to_existing_files_and_aliases() {
         for (number, line) in text.lines().enumerate() {
             for alias in ["labs", "tracecheck", "grade", "kit", "kvserver", "kv"] {
                 if line.contains(&format!("cargo {alias}")) && !config.contains(&format!("{alias} = ")) {
-                    complaints.push(format!("{name}:{}: unknown alias {alias}", number + 1));
+                    problems.push(format!("{name}:{}: unknown alias {alias}", number + 1));
                 }
             }
             for word in line.split('`').skip(1).step_by(2) {
                 let is_path = word.contains('/') && !word.contains([' ', '<', '*', '…', ':', '$']);
                 if is_path && !word.starts_with("target/") && !root().join(word).exists() {
-                    complaints.push(format!("{name}:{}: {word} does not exist", number + 1));
+                    problems.push(format!("{name}:{}: {word} does not exist", number + 1));
                 }
             }
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 #[test]

@@ -149,7 +149,7 @@ pub struct ExamArguments {
     #[arg(long, value_name = "MINUTES", default_value = "60")]
     pub minutes: u32,
     /// Extra time for a student, for example alice=15. Repeatable.
-    #[arg(long, value_name = "STUDENT=MINUTES", value_parser = extra)]
+    #[arg(long, value_name = "STUDENT=MINUTES", value_parser = parse_extra_time)]
     pub extra: Vec<(String, u32)>,
     /// Vendor all dependencies, for machines without network access.
     #[arg(long)]
@@ -169,10 +169,10 @@ pub struct ExamArguments {
 }
 
 /// Parses `STUDENT=MINUTES`, for example `alice=15`.
-fn extra(text: &str) -> Result<(String, u32), String> {
-    let (who, minutes) = text.split_once('=').ok_or("expected STUDENT=MINUTES, for example alice=15")?;
+fn parse_extra_time(text: &str) -> Result<(String, u32), String> {
+    let (student, minutes) = text.split_once('=').ok_or("expected STUDENT=MINUTES, for example alice=15")?;
     let minutes = minutes.trim().parse().map_err(|_| format!("invalid number of minutes `{minutes}`"))?;
-    Ok((who.trim().to_owned(), minutes))
+    Ok((student.trim().to_owned(), minutes))
 }
 
 /// Arguments of `interview`.
@@ -269,8 +269,8 @@ pub struct SettleArguments {
     #[arg(value_name = "VERDICT", value_enum)]
     pub verdict: Verdict,
     /// The reason, which is shown to the student.
-    #[arg(long, value_name = "REASON")]
-    pub why: Option<String>,
+    #[arg(long = "why", value_name = "REASON")]
+    pub reason: Option<String>,
     /// Only this part, for example lab2b. Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
@@ -340,8 +340,8 @@ pub struct AdjustArguments {
     #[arg(value_name = "POINTS", allow_hyphen_values = true)]
     pub points: String,
     /// The reason, which is shown to the student.
-    #[arg(long, value_name = "REASON")]
-    pub why: String,
+    #[arg(long = "why", value_name = "REASON")]
+    pub reason: String,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub grades: GradesArgument,

@@ -37,7 +37,7 @@ const FILLERS: [&str; 3] = ["at", "um", "uhr"];
 
 /// A date, with or without a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Written {
+pub(crate) enum ParsedDate {
     Day(Date),
     /// The text names no zone, so the course's applies.
     Local(Timestamp),
@@ -54,14 +54,16 @@ pub(crate) enum DateError {
 }
 
 impl fmt::Display for DateError {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DateError::Invalid => write!(to, "this is not a date"),
+            DateError::Invalid => write!(f, "this is not a date"),
             DateError::UnknownWord(word) => {
-                write!(to, "`{word}` is not a month, an offset, or the name of a zone such as Europe/Berlin")
+                write!(f, "`{word}` is not a month, an offset, or the name of a zone such as Europe/Berlin")
             }
-            DateError::AmbiguousOrder => write!(to, "it is unclear which number is the month"),
-            DateError::Contradiction => write!(to, "its weekday, offset or zone does not match the rest"),
+            DateError::AmbiguousOrder => write!(f, "it is unclear which number is the month"),
+            DateError::Contradiction => {
+                write!(f, "its weekday, offset or zone does not match the rest")
+            }
         }
     }
 }
@@ -124,7 +126,7 @@ fn offset(word: &str) -> Option<Offset> {
 impl<'a> Fields<'a> {
     fn add(&mut self, word: &'a str) -> Result<(), DateError> {
         let lower = word.trim_end_matches('.').to_lowercase();
-        let starts_with_digit = word.starts_with(|letter: char| letter.is_ascii_digit());
+        let starts_with_digit = word.starts_with(|ch: char| ch.is_ascii_digit());
         let unknown = || DateError::UnknownWord(word.to_owned());
         if starts_with_digit
             && let Some((day, time)) = word.split_once(['T', 't']).filter(|_| word.contains(':'))
@@ -132,8 +134,7 @@ impl<'a> Fields<'a> {
             return self.add(day).and_then(|()| self.add(time));
         }
         if starts_with_digit && word.contains(':') {
-            let end =
-                word.find(|letter: char| !matches!(letter, '0'..='9' | ':' | '.')).unwrap_or(word.len());
+            let end = word.find(|ch: char| !matches!(ch, '0'..='9' | ':' | '.')).unwrap_or(word.len());
             set(&mut self.clock, &word[..end])?;
             return if end == word.len() { Ok(()) } else { self.add(&word[end..]) };
         }
@@ -171,7 +172,7 @@ impl<'a> Fields<'a> {
             _ => return Err(self.unknown_abbreviation().unwrap_or(DateError::Invalid)),
         };
         let weekday = date.weekday().to_monday_zero_offset() as usize;
-        if self.weekday.is_none_or(|named| named == weekday) {
+        if self.weekday.is_none_or(|expected| expected == weekday) {
             Ok(date)
         } else {
             Err(DateError::Contradiction)
@@ -194,10 +195,10 @@ impl<'a> Fields<'a> {
 }
 
 /// Reads a date. `course` is the zone of a time that names none.
-pub(crate) fn parse(text: &str, course: &TimeZone) -> Result<Written, DateError> {
+pub(crate) fn parse(text: &str, course: &TimeZone) -> Result<ParsedDate, DateError> {
     let text = deunicode::deunicode(text);
     let mut fields = Fields::default();
-    let words = text.split(|letter: char| letter.is_whitespace() || ",()[]".contains(letter));
+    let words = text.split(|ch: char| ch.is_whitespace() || ",()[]".contains(ch));
     words.filter(|word| !word.is_empty()).try_for_each(|word| fields.add(word))?;
     let date = fields.date()?;
     let has_zone = fields.offset.is_some() || fields.zone.is_some() || fields.abbreviation.is_some();
@@ -205,19 +206,22 @@ pub(crate) fn parse(text: &str, course: &TimeZone) -> Result<Written, DateError>
         return if has_zone || fields.is_afternoon.is_some() {
             Err(DateError::Invalid)
         } else {
-            Ok(Written::Day(date))
+            Ok(ParsedDate::Day(date))
         };
     };
     let local = date.to_datetime(fields.time(clock).ok_or(DateError::Invalid)?);
-    let named = fields.zone.as_ref().unwrap_or(course);
-    let zoned = local.to_zoned_datetime(fields.offset.map_or_else(|| named.clone(), TimeZone::fixed));
+    let zone = fields.zone.as_ref().unwrap_or(course);
+    let zoned = local.to_zoned_datetime(fields.offset.map_or_else(|| zone.clone(), TimeZone::fixed));
     let time = zoned.map_err(|_| DateError::Invalid)?.timestamp();
-    let there = time.to_zoned_datetime(named.clone());
-    if fields.abbreviation.is_some_and(|word| !there.strftime("%Z").to_string().eq_ignore_ascii_case(word)) {
+    let time_in_zone = time.to_zoned_datetime(zone.clone());
+    if fields
+        .abbreviation
+        .is_some_and(|word| !time_in_zone.strftime("%Z").to_string().eq_ignore_ascii_case(word))
+    {
         return Err(fields.unknown_abbreviation().unwrap_or(DateError::Invalid));
     }
-    if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != there.offset()) {
+    if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != time_in_zone.offset()) {
         return Err(DateError::Contradiction);
     }
-    Ok(if has_zone { Written::Exact(time) } else { Written::Local(time) })
+    Ok(if has_zone { ParsedDate::Exact(time) } else { ParsedDate::Local(time) })
 }

@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     if let Some(program) = words.strip_prefix(&[OsString::from(locked::COMMAND)]) {
         return finish(locked::main(program));
     }
-    let done = match Cli::parse().command {
+    let result = match Cli::parse().command {
         Command::Example(arguments) => example::main(&arguments),
         Command::Run(arguments) => class::main(&arguments),
         Command::Show(arguments) => show::main(&arguments),
@@ -40,11 +40,11 @@ fn main() -> ExitCode {
         Command::Selftest(arguments) => selftest::main(&arguments),
         Command::Delivery(command) => delivery::main(&command),
     };
-    finish(done)
+    finish(result)
 }
 
-fn finish(done: Result<ExitCode, CliError>) -> ExitCode {
-    done.unwrap_or_else(|error| {
+fn finish(result: Result<ExitCode, CliError>) -> ExitCode {
+    result.unwrap_or_else(|error| {
         eprintln!("error: {}", delivery::text::sanitize(&error.to_string()));
         error.exit_code()
     })

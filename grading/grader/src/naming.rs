@@ -28,14 +28,14 @@ pub(crate) fn fuzzy_key(text: &str) -> String {
 /// Returns an error if several files match. The message asks the user to delete all but one.
 pub(crate) fn find_file(folder: &Path, name: &str) -> Result<Option<PathBuf>, String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let is_meant = |path: &PathBuf| {
+    let is_selected = |path: &PathBuf| {
         path.file_name().is_some_and(|other| other.eq_ignore_ascii_case(name)) && path.is_file()
     };
-    let mut found: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_meant).collect();
-    found.sort();
-    match &found[..] {
+    let mut matches: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_selected).collect();
+    matches.sort();
+    match &matches[..] {
         [] => Ok(None),
-        [only] => Ok(Some(only.clone())),
+        [path] => Ok(Some(path.clone())),
         several => {
             let names: Vec<String> = several
                 .iter()

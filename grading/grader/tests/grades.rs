@@ -22,12 +22,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 fn test(name: &str, points: f64) -> Test {
-    Test { name: name.to_owned(), part: name[..6].to_owned(), points, sentence: String::new() }
+    Test { name: name.to_owned(), part: name[..6].to_owned(), points, description: String::new() }
 }
 
 /// Creates a student with a single part that has two tests.
 pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student {
-    let terms = GradingConditions {
+    let conditions = GradingConditions {
         kit: "k".to_owned(),
         sandbox: "full".to_owned(),
         seeds: Seeds { first: 0, count: 10, secret: false },
@@ -43,7 +43,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         },
     };
     let results = tests.iter().zip(statuses).map(result).collect();
-    let part = PartResult { terms, files: String::new(), notes: Vec::new(), results, ceiling: None };
+    let part = PartResult { conditions, files: String::new(), notes: Vec::new(), results, ceiling: None };
     Student { id: id.to_owned(), parts: BTreeMap::from([("lab2a".to_owned(), part)]) }
 }
 
@@ -54,20 +54,20 @@ pub(crate) fn row(id: &str, statuses: [Status; 2], reason: &str) -> Row {
 #[test]
 fn ungraded_points_are_neither_gained_nor_lost() {
     let points = student("alice", [Status::Passed, Status::NotGraded], "the disk was full").points("lab2");
-    assert_eq!((points.points, points.open, points.most), (10.0, 2.5, 12.5));
+    assert_eq!((points.points, points.ungraded, points.max), (10.0, 2.5, 12.5));
     assert_eq!((lab("lab2a"), lab("lab1")), ("lab2", "lab1"));
 }
 
 /// Creates a student who fails the second test of each part with the given cause.
 fn failing_student(parts: [(&str, &str); 3]) -> Student {
-    let mut careless = Student { id: "alice".to_owned(), ..Student::default() };
+    let mut alice = Student { id: "alice".to_owned(), ..Student::default() };
     for (part, cause) in parts {
         let mut student = student("alice", [Status::Passed, Status::Failed], "x");
         let mut result = student.parts.remove("lab2a").expect("lab2a was graded");
         (result.results[1].cause, result.results[1].loses_data) = (Some(cause.to_owned()), cause != "E10");
-        careless.parts.insert(part.to_owned(), result);
+        alice.parts.insert(part.to_owned(), result);
     }
-    careless
+    alice
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn ungraded_points_respect_the_ceiling() {
     part.results[0].status = Status::NotGraded;
     alice.set_ceilings(None);
     let points = alice.points("lab2a");
-    assert_eq!((points.points, points.open, points.most), (0.0, 6.25, 12.5));
+    assert_eq!((points.points, points.ungraded, points.max), (0.0, 6.25, 12.5));
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn the_diff_explains_data_loss_ceilings() {
     let mut after = row("alice", [Status::Passed, Status::Failed], "a wrong vote");
     lab2a(&mut after.student).results[1].loses_data = true;
     after.student.set_ceilings(None);
-    let (text, falls) = diff::changes(&[before], &[after]);
-    assert!(falls && text.contains("! alice: 12.5 → 6.25"), "{text}");
+    let (text, has_dropped) = diff::changes(&[before], &[after]);
+    assert!(has_dropped && text.contains("! alice: 12.5 → 6.25"), "{text}");
     assert!(text.contains("lab2a is limited to 6.25 of its 12.5 points"), "{text}");
 }
 
@@ -114,15 +114,15 @@ fn lower_grades_are_marked() {
         row("alice", [Status::Passed, Status::Failed], "two leaders in term 3"),
         row("bob", [Status::Passed; 2], ""),
     ];
-    let (text, falls) = diff::changes(&before, &after);
-    assert!(falls);
+    let (text, has_dropped) = diff::changes(&before, &after);
+    assert!(has_dropped);
     assert!(
         text.contains("! alice: 12.5 → 10\n      lab2a_02_second: passed → failed (two leaders in term 3)"),
         "{text}"
     );
     assert!(text.contains("  bob: 2.5 → 12.5"), "{text}");
-    let (text, falls) = diff::changes(&before, &before);
-    assert_eq!((text.as_str(), falls), ("2 of 2 unchanged; no grade is lower.\n", false));
+    let (text, has_dropped) = diff::changes(&before, &before);
+    assert_eq!((text.as_str(), has_dropped), ("2 of 2 unchanged; no grade is lower.\n", false));
     // A new part must not mask points lost elsewhere, including late penalties.
     let new = after[1].student.parts["lab2a"].clone();
     after[0].student.parts.insert("lab2b".to_owned(), new);
@@ -149,8 +149,8 @@ pub(crate) fn text(folder: &tempfile::TempDir, name: &str) -> String {
 
 #[test]
 fn student_text_is_escaped_on_pages_and_in_tables() {
-    let evil = "<script>alert(1)</script>\u{1b}[2J & \"more\"";
-    let (folder, store) = store(&[student("=cmd", [Status::Failed, Status::Passed], evil)]);
+    let malicious = "<script>alert(1)</script>\u{1b}[2J & \"more\"";
+    let (folder, store) = store(&[student("=cmd", [Status::Failed, Status::Passed], malicious)]);
     write_grades(&store);
     let pages = [text(&folder, "class.html"), text(&folder, "reports/_cmd.html")];
     for page in &pages {
@@ -169,7 +169,7 @@ fn secret_seeds_are_generated_once_and_published_later() {
     assert_eq!(first, seeds::SeedsByPart::secret(&kit, &store, 10).expect("the data is readable"));
     assert_ne!(first.for_part("lab2a").first, first.for_part("lab2b").first);
     let mut alice = student("alice", [Status::Failed, Status::Passed], "two leaders");
-    lab2a(&mut alice).terms.seeds = first.for_part("lab2a");
+    lab2a(&mut alice).conditions.seeds = first.for_part("lab2a");
     store.save(&alice).expect("the folder is writable");
     let report = || {
         write_grades(&store);
@@ -188,11 +188,15 @@ fn applies_adjustments_and_lists_students_without_a_submission() {
     let carol = Member { id: "carol".to_owned(), ..Member::default() };
     save_members(&store, &[member("alice", "team-1"), member("bob", "team-1"), carol]);
     adjust(&store, "bob", "lab2a", 1.5, "a fine test");
-    let book = write_grades(&store);
-    let points: Vec<f64> = book.rows.iter().map(|row| row.points("lab2").points).collect();
+    let gradebook = write_grades(&store);
+    let points: Vec<f64> = gradebook.rows.iter().map(|row| row.points("lab2").points).collect();
     assert_eq!(points, [10.0, 11.5, 0.0]);
     assert!(text(&folder, "reports/bob.html").contains("+1.5 points for lab2a: a fine test"));
-    assert!(summary::table(&book).contains("carol         0  no submission"), "{}", summary::table(&book));
+    assert!(
+        summary::table(&gradebook).contains("carol         0  no submission"),
+        "{}",
+        summary::table(&gradebook)
+    );
 }
 
 #[test]
@@ -214,8 +218,8 @@ fn ungraded_parts_keep_their_previous_submission() {
             .to_vec(),
         ..MatchedClass::default()
     };
-    let note = |linked: &MatchedClass, part: &str| {
-        Gradebook::save_class(&store, &Rubric::default(), linked, &[], &[part.to_owned()])
+    let note = |matches: &MatchedClass, part: &str| {
+        Gradebook::save_class(&store, &Rubric::default(), matches, &[], &[part.to_owned()])
             .expect("the folder is writable");
     };
     note(&people(|id| if id == "alice" { "alice" } else { "bob" }), "lab1");
@@ -225,8 +229,8 @@ fn ungraded_parts_keep_their_previous_submission() {
     bob.parts.extend(student("bob", [Status::Passed; 2], "").parts);
     store.save(&bob).expect("the folder is writable");
     note(&team, "lab2a");
-    let book = write_grades(&store);
-    let points = book.rows.iter().map(|row| (row.points("lab1").points, row.points("lab2").points));
+    let gradebook = write_grades(&store);
+    let points = gradebook.rows.iter().map(|row| (row.points("lab1").points, row.points("lab2").points));
     assert_eq!(points.collect::<Vec<_>>(), [(12.5, 12.5), (10.0, 12.5)]);
     assert!(text(&folder, "reports/alice.html").contains("lab1: <b>12.5</b>"));
 }
@@ -235,7 +239,7 @@ fn ungraded_parts_keep_their_previous_submission() {
 fn pages_omit_parts_that_are_not_published() {
     let mut alice = student("a/b", [Status::Passed; 2], "");
     let mut secret = alice.parts["lab2a"].clone();
-    secret.terms.seeds.secret = true;
+    secret.conditions.seeds.secret = true;
     alice.parts.insert("lab2b".to_owned(), secret);
     let other = student("a_b", [Status::Failed; 2], "x");
     let (folder, store) = store(&[other]);
@@ -247,8 +251,8 @@ fn pages_omit_parts_that_are_not_published() {
     let rubric =
         Rubric { late: Some("10% a day".parse().expect("the late rule is valid")), ..Rubric::default() };
     save_rubric(&store, &rubric);
-    let book = write_grades(&store);
-    assert_eq!(book.rows[0].points("lab2").points, 25.0 - 1.25 + 3.0);
+    let gradebook = write_grades(&store);
+    assert_eq!(gradebook.rows[0].points("lab2").points, 25.0 - 1.25 + 3.0);
     let page = text(&folder, "reports/a_b.html");
     assert!(
         page.contains("lab2: <b>12.5</b> of 12.5") && !page.contains("costs") && !page.contains("a talk")
@@ -278,27 +282,30 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
     // A student was already graded with a newer kit.
     part.results.push(TestResult { test: "lab2a_99_newer".to_owned(), ..part.results[0].clone() });
 
-    let first: Vec<(String, u32)> =
-        alice.parts["lab2a"].results.iter().map(|one| (one.test.clone(), one.worth as u32)).collect();
-    let today = || {
+    let first: Vec<(String, u32)> = alice.parts["lab2a"]
+        .results
+        .iter()
+        .map(|result| (result.test.clone(), result.worth as u32))
+        .collect();
+    let current_tests = || {
         let mut tests: Vec<Listed> =
             first.iter().map(|(name, points)| listed_test(name, points - 1)).collect();
         tests.extend([listed_test("lab2a_99_newer", 2), listed_test("lab2b_01_new_part", 3)]);
         tests
     };
-    let mut tests = today();
+    let mut tests = current_tests();
     assert_eq!(OriginalTests::from_results(&[bob, alice]).restore(&mut tests), ["lab2a_99_newer"]);
-    let kept: Vec<(String, u32)> = tests.into_iter().map(|test| (test.name, test.points)).collect();
-    assert_eq!(kept[..2], first[..], "the original points apply");
+    let restored: Vec<(String, u32)> = tests.into_iter().map(|test| (test.name, test.points)).collect();
+    assert_eq!(restored[..2], first[..], "the original points apply");
     assert_eq!(
-        kept[2..],
+        restored[2..],
         [("lab2b_01_new_part".to_owned(), 3)],
         "parts without results use the current tests"
     );
 
-    let mut tests = today();
+    let mut tests = current_tests();
     assert_eq!(OriginalTests::from_results(&[]).restore(&mut tests), [""; 0]);
-    assert_eq!(tests, today(), "a new class uses the current tests");
+    assert_eq!(tests, current_tests(), "a new class uses the current tests");
 }
 
 #[test]
@@ -311,12 +318,12 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
         class::last_released_part(&arguments, graded)
     };
     let mut alice = student("alice", [Status::Passed; 2], "");
-    let terms = &mut lab2a(&mut alice).terms;
-    (terms.seeds.secret, terms.solved) = (true, Some("lab1".to_owned()));
+    let conditions = &mut lab2a(&mut alice).conditions;
+    (conditions.seeds.secret, conditions.solved) = (true, Some("lab1".to_owned()));
     let graded = [alice];
-    let why =
+    let error =
         last_released_part(&[], &graded).expect_err("open seeds must not replace final grades").sentence;
-    assert!(why.contains("final grades for lab2a") && why.contains("Add --final"), "{why}");
+    assert!(error.contains("final grades for lab2a") && error.contains("Add --final"), "{error}");
     assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(None));
     assert_eq!(last_released_part(&["--final"], &graded), Ok(Some("lab1".to_owned())));
 }
@@ -332,30 +339,32 @@ fn regrading_uses_the_original_conditions() {
     });
     lab2a(&mut alice).files = first;
     later.files = second;
-    later.terms.solved = Some("lab2d".to_owned());
-    let lost = "the archive ends too early";
-    later.notes = vec![lost.to_owned()];
-    later.results[0] = TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, lost);
+    later.conditions.solved = Some("lab2d".to_owned());
+    let reason = "the archive ends too early";
+    later.notes = vec![reason.to_owned()];
+    later.results[0] = TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, reason);
     alice.parts.insert("lab3a".to_owned(), later);
-    let again = Regrade::load(&store, &[alice]).expect("all files are stored");
-    let mut kept: Vec<(String, String, Option<String>)> = again.work.iter().map(stored_details).collect();
-    kept.sort();
+    let regrade = Regrade::load(&store, &[alice]).expect("all files are stored");
+    let mut details: Vec<(String, String, Option<String>)> =
+        regrade.work.iter().map(stored_details).collect();
+    details.sort();
     assert_eq!(
-        kept,
+        details,
         [
             ("lab2a".to_owned(), "first".to_owned(), None),
-            ("lab3a".to_owned(), "second".to_owned(), Some(lost.to_owned()))
+            ("lab3a".to_owned(), "second".to_owned(), Some(reason.to_owned()))
         ]
     );
-    assert_eq!(again.solved.as_deref(), Some("lab2d"));
+    assert_eq!(regrade.solved.as_deref(), Some("lab2d"));
     drop(folder);
 }
 
 /// Returns a stored submission's parts, its source text, and the reason it is held.
 fn stored_details(work: &Work) -> (String, String, Option<String>) {
-    let Work::Stored(handed, parts) = work else { panic!("expected a stored submission") };
-    let text = handed.files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
-    (parts.concat(), text, handed.held.clone())
+    let Work::Stored(submitted_files, parts) = work else { panic!("expected a stored submission") };
+    let text =
+        submitted_files.files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
+    (parts.concat(), text, submitted_files.review_reason.clone())
 }
 
 pub(crate) fn kit() -> Kit {
@@ -394,11 +403,11 @@ fn each_part_needs_the_files_of_its_prerequisites() {
 fn own_core_replaces_the_guided_one() {
     let kit = kit();
     let files = labs::files::Files::from([(OWN_CORE.to_owned(), b"// A core.\n".to_vec())]);
-    let open = kit.for_files(&files).expect("the open style exists");
-    assert_eq!(open.required_files("lab2b"), [OWN_CORE]);
-    assert!(open.needs_only_raft("lab2d") && open.required_files("lab3a").contains(&OWN_CORE));
-    assert!(open.released_raft(Some("lab2d")).expect("the part exists").is_empty());
-    assert!(!open.starter.contains_key("raft/src/core/election.rs"));
+    let open_style = kit.for_files(&files).expect("the open style exists");
+    assert_eq!(open_style.required_files("lab2b"), [OWN_CORE]);
+    assert!(open_style.needs_only_raft("lab2d") && open_style.required_files("lab3a").contains(&OWN_CORE));
+    assert!(open_style.released_raft(Some("lab2d")).expect("the part exists").is_empty());
+    assert!(!open_style.starter.contains_key("raft/src/core/election.rs"));
     let guided = kit.for_files(&kit.reference).expect("the reference fits the kit");
-    assert_eq!((&guided.starter, &guided.list), (&kit.starter, &kit.list));
+    assert_eq!((&guided.starter, &guided.student_files), (&kit.starter, &kit.student_files));
 }

@@ -37,8 +37,8 @@ fn messages_and_names_cannot_control_the_terminal() {
     ] {
         let (_, text) = run_grade(&folder, arguments);
         assert!(!text.is_empty(), "{arguments:?} printed nothing");
-        let steers = |letter: char| letter.is_control() && !"\n\t".contains(letter) || letter == '\u{202e}';
-        assert!(!text.contains(steers), "{arguments:?}: {text:?}");
+        let controls_terminal = |ch: char| ch.is_control() && !"\n\t".contains(ch) || ch == '\u{202e}';
+        assert!(!text.contains(controls_terminal), "{arguments:?}: {text:?}");
         // Text on a line by itself could be mistaken for another student's result.
         assert!(arguments[0] == "export" || !text.contains("\n! nobody"), "{arguments:?}: {text}");
     }
@@ -50,9 +50,9 @@ fn only_the_macros_print() {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     for path in labs::files::paths_below(&sources).expect("the source folder is readable") {
         let is_free = ["say.rs", "main.rs", "planted_bugs.rs"].contains(&path.as_str())
-            || ["sandbox/", "selftest/hostile"].iter().any(|beginning| path.starts_with(beginning));
+            || ["sandbox/", "selftest/hostile"].iter().any(|prefix| path.starts_with(prefix));
         let text = std::fs::read_to_string(sources.join(&path)).unwrap_or_default();
-        let prints = text.lines().find(|line| line.contains("print!(") || line.contains("println!("));
-        assert!(is_free || prints.is_none(), "{path} must use `say!` or `note!`: {prints:?}");
+        let print_call = text.lines().find(|line| line.contains("print!(") || line.contains("println!("));
+        assert!(is_free || print_call.is_none(), "{path} must use `say!` or `note!`: {print_call:?}");
     }
 }

@@ -36,26 +36,26 @@ fn reports_changed_points_with_totals_and_reasons() {
     );
     write_grades(&store);
     let before = summary::load_previous(&store).expect("the data is readable");
-    let since = |book: &Gradebook| diff::changes_since(&before, &book.rows);
-    assert!(since(&write_grades(&store)).contains("No points changed"));
+    let changes = |gradebook: &Gradebook| diff::changes_since(&before, &gradebook.rows);
+    assert!(changes(&write_grades(&store)).contains("No points changed"));
     // An instructor edits a file by hand, and students resubmit.
     adjust(&store, "0042", "lab2a", -1.5, "no talk");
     store.save(&student("zoe", [Status::Passed; 2], "")).expect("the folder is writable");
-    let told = since(&write_grades(&store));
-    assert!(told.contains("  0042 (Zoe Quell): 10 → 11\n"), "{told}");
+    let changes = changes(&write_grades(&store));
+    assert!(changes.contains("  0042 (Zoe Quell): 10 → 11\n"), "{changes}");
     assert!(
-        told.contains("lab2a_02_second: failed → passed") && told.contains("-1.5 for lab2a: no talk"),
-        "{told}"
+        changes.contains("lab2a_02_second: failed → passed") && changes.contains("-1.5 for lab2a: no talk"),
+        "{changes}"
     );
-    assert!(told.contains("  123456789012345678 (Milo Bright): 10 → 12.5\n"), "{told}");
+    assert!(changes.contains("  123456789012345678 (Milo Bright): 10 → 12.5\n"), "{changes}");
     // A changed rubric is reported as a reason, too.
     let before = summary::load_previous(&store).expect("the data is readable");
     let points = BTreeMap::from([("lab2a_01_first".to_owned(), 4.0)]);
     let rubric = Rubric { points, ..Rubric::default() };
     save_rubric(&store, &rubric);
-    let told = diff::changes_since(&before, &write_grades(&store).rows);
-    assert!(told.contains("! 0042 (Zoe Quell): 11 → 5\n"), "{told}");
-    assert!(told.contains("lab2a_01_first: now worth 4 points, previously 10"), "{told}");
+    let changes = diff::changes_since(&before, &write_grades(&store).rows);
+    assert!(changes.contains("! 0042 (Zoe Quell): 11 → 5\n"), "{changes}");
+    assert!(changes.contains("lab2a_01_first: now worth 4 points, previously 10"), "{changes}");
 }
 
 /// Reads grades written by an earlier version, without deadlines and late days.
@@ -71,10 +71,10 @@ fn grades_of_an_earlier_version_can_be_compared() {
         {"test":"lab2a_02_second","worth":2.5,"status":"passed"}]}}}]}"#;
     write_file(folder.path().join("grades.json"), grades);
     let before = summary::load_previous(&store).expect("the data is readable");
-    let told = diff::changes_since(&before, &write_grades(&store).rows);
+    let changes = diff::changes_since(&before, &write_grades(&store).rows);
     assert!(
-        told.contains("! 1001 (Ana Frost): 12.5 → 10\n") && told.contains("the kit has changed"),
-        "{told}"
+        changes.contains("! 1001 (Ana Frost): 12.5 → 10\n") && changes.contains("the kit has changed"),
+        "{changes}"
     );
 }
 
@@ -85,10 +85,10 @@ fn a_late_submission_without_a_penalty_is_not_a_change() {
     save_members(&store, &[Member { late, ..member("ana", "ana") }]);
     let rubric = Rubric { late: Some("20% a day".parse().expect("a rule")), ..Rubric::default() };
     save_rubric(&store, &rubric);
-    let book = write_grades(&store);
-    assert_eq!(book.rows[0].points("").points, 10.0);
+    let gradebook = write_grades(&store);
+    assert_eq!(gradebook.rows[0].points("").points, 10.0);
     let before = summary::load_previous(&store).expect("the data is readable");
-    assert!(diff::changes_since(&before, &book.rows).contains("No points changed"));
+    assert!(diff::changes_since(&before, &gradebook.rows).contains("No points changed"));
 }
 
 #[test]
@@ -100,9 +100,12 @@ fn adjustments_are_visible_only_to_their_owner() {
     adjust(&store, "zoe", "lab2a", -2.0, "missed the talk");
     adjust(&store, "nobody", "lab2a", -2.0, "a slip");
     adjust(&store, "0042", "lab22a", 3.0, "another slip");
-    let book = write_grades(&store);
-    assert_eq!(book.rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [8.0, 10.0]);
-    assert_eq!(book.unmatched.iter().map(|one| one.id.as_str()).collect::<Vec<_>>(), ["nobody", "0042"]);
+    let gradebook = write_grades(&store);
+    assert_eq!(gradebook.rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [8.0, 10.0]);
+    assert_eq!(
+        gradebook.unmatched.iter().map(|adjustment| adjustment.id.as_str()).collect::<Vec<_>>(),
+        ["nobody", "0042"]
+    );
     assert!(text(&folder, "reports/0042.html").contains("missed the talk"));
     assert!(!text(&folder, "reports/123456789012345678.html").contains("missed the talk"));
     // Canvas shows one page to the whole group, whereas Moodle shows each member a separate page.
@@ -116,8 +119,8 @@ fn adjustments_are_visible_only_to_their_owner() {
         let file = std::fs::File::open(folder.path().join("pages.zip")).expect("the file exists");
         let mut archive = zip::ZipArchive::new(file).expect("the file is a zip archive");
         let mut pages: Vec<(String, String)> = Vec::new();
-        for at in 0..archive.len() {
-            let mut page = archive.by_index(at).expect("the entry exists");
+        for index in 0..archive.len() {
+            let mut page = archive.by_index(index).expect("the entry exists");
             let name = page.name().to_owned();
             pages.push((name, std::io::read_to_string(&mut page).expect("the file is UTF-8")));
         }
@@ -145,9 +148,9 @@ fn spreadsheets_read_the_table_unchanged() {
         table.contains("\"=\"\"0042\"\"\",Zoe Quell") && table.contains("\"=\"\"123456789012345678\"\"\","),
         "{table}"
     );
-    let list = grader::people::ClassList::parse(&table).expect("grades.csv is a valid class list");
+    let class_list = grader::people::ClassList::parse(&table).expect("grades.csv is a valid class list");
     assert_eq!(
-        list.people.iter().map(|one| one.id.as_str()).collect::<Vec<_>>(),
+        class_list.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
         ["0042", "123456789012345678"]
     );
     let mut ana = row("ana", [Status::Failed, Status::Passed], "x");
@@ -179,7 +182,7 @@ fn late_days_are_spent_over_the_whole_term() {
         ("lab2b", "2026-11-01T22:00:00Z"),
     ];
     let member = Member {
-        late: late.map(|(part, by)| (part.to_owned(), Some(by))).into(),
+        late: late.map(|(part, delay)| (part.to_owned(), Some(delay))).into(),
         due: due.map(|(part, time)| (part.to_owned(), time.parse().expect("a time"))).into(),
         ..member("ana", "ana")
     };
@@ -187,11 +190,11 @@ fn late_days_are_spent_over_the_whole_term() {
     let rule = Some("10% a day".parse().expect("a rule"));
     let rubric = Rubric { late: rule, late_days: Some(4), ..Rubric::default() };
     save_rubric(&store, &rubric);
-    let book = write_grades(&store);
-    let row = &book.rows[0];
-    let account = row.late_days.as_ref().expect("the course has late days");
+    let gradebook = write_grades(&store);
+    let row = &gradebook.rows[0];
+    let balance = row.late_days.as_ref().expect("the course has late days");
     assert_eq!(
-        (account.left, account.used["lab1"], account.used["lab2a"], account.used["lab3a"]),
+        (balance.remaining, balance.used["lab1"], balance.used["lab2a"], balance.used["lab3a"]),
         (0, 1, 2, 1)
     );
     let points = ["lab1", "lab2a", "lab2b", "lab3a"].map(|part| row.points(part).points);
@@ -206,7 +209,7 @@ fn late_days_are_spent_over_the_whole_term() {
 fn the_handouts_list_every_test() {
     let kit = crate::grades::kit();
     let tests = grader::runner::prepared::KitArtifacts::tests_in_handouts(&kit);
-    let parts: Vec<&str> = kit.list.parts.iter().map(|part| part.lab.as_str()).collect();
+    let parts: Vec<&str> = kit.student_files.parts.iter().map(|part| part.lab.as_str()).collect();
     assert!(parts.iter().all(|part| tests.iter().any(|test| test.part == *part)), "{tests:?}");
     let lab1: u32 = tests.iter().filter(|test| test.part == "lab1").map(|test| test.points).sum();
     assert_eq!(lab1, 100);
@@ -223,38 +226,38 @@ fn dry_run_reports_the_errors_of_a_real_run() {
     let [class_path, out_path] = [&class, &out].map(|path| path.to_string_lossy());
     let arguments = ["run", "--dry-run", &class_path, "--out", &out_path];
     let run = |more: &[&str]| run_grade(env!("CARGO_MANIFEST_DIR"), &[&arguments, more].concat());
-    let (code, said) = run(&[]);
-    assert!(code == Some(0) && said.contains("milo  Milo      zoe  (zoe)"), "{said}");
+    let (code, output) = run(&[]);
+    assert!(code == Some(0) && output.contains("milo  Milo      zoe  (zoe)"), "{output}");
     assert!(!out.exists(), "a dry run must not write anything");
-    let refused = |more: &[&str], words: &str| {
-        let (code, said) = run(more);
-        assert!(code == Some(2) && said.contains(words), "{more:?}: {said}");
+    let assert_rejected = |more: &[&str], words: &str| {
+        let (code, output) = run(more);
+        assert!(code == Some(2) && output.contains(words), "{more:?}: {output}");
     };
-    refused(&["--part", "lab9"], "lab9");
-    refused(&["--final", "--shard", "1/2"], "all machines need the same secret seeds");
-    refused(&["--final", "--seeds", "missing.json"], "cannot read missing.json");
+    assert_rejected(&["--part", "lab9"], "lab9");
+    assert_rejected(&["--final", "--shard", "1/2"], "all machines need the same secret seeds");
+    assert_rejected(&["--final", "--seeds", "missing.json"], "cannot read missing.json");
     let rubric = |text: &str| write_file(class.join("Rubric.TOML"), text);
     rubric("[points]\nlab2a_01_first_lader = 3\n");
-    refused(
+    assert_rejected(
         &[],
         "Rubric.TOML, line 2: unknown part or test `lab2a_01_first_lader`; did you mean \
          lab2a_01_first_leader?",
     );
     rubric("zone = \"Europe/Berlin\"\ndeadline = 2026-10-01T23:59:00\nlate-days = 4\n[points]\nlab2b = 40\n");
-    let (code, said) = run(&[]);
+    let (code, output) = run(&[]);
     assert!(
         code == Some(0)
-            && said.contains(": 2026-10-01 23:59:00 +02:00")
-            && said.contains("late days per term: 4"),
-        "{said}"
+            && output.contains(": 2026-10-01 23:59:00 +02:00")
+            && output.contains("late days per term: 4"),
+        "{output}"
     );
     let mut zoe = student("zoe", [Status::Passed; 2], "");
-    lab2a(&mut zoe).terms.seeds.secret = true;
+    lab2a(&mut zoe).conditions.seeds.secret = true;
     let store = grader::grades::store::Store::create(&out).expect("the folder is writable");
     store.save(&zoe).expect("the folder is writable");
-    refused(&[], "final grades for lab2a");
+    assert_rejected(&[], "final grades for lab2a");
     write_file(out.join("Adjustments.TOML"), "[[adjustment]]\nid = 1\npionts = 2\n");
-    refused(&["--final"], "unknown field `pionts`");
+    assert_rejected(&["--final"], "unknown field `pionts`");
     write_file(class.join("class.csv"), "id\nzoe\n");
-    refused(&["--final"], "class.csv is ambiguous");
+    assert_rejected(&["--final"], "class.csv is ambiguous");
 }

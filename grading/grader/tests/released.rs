@@ -30,13 +30,13 @@ pub(crate) fn a_released_class_keeps_its_tests_and_points() {
             testkit::missing(format!("this checkout lacks commit {RELEASE}; run `git fetch --unshallow`"))
         };
         let released = tests(&part, &chapter);
-        let mut today =
+        let mut current_tests =
             tests(&part, &std::fs::read_to_string(root.join(path)).expect("every part has a chapter"));
         assert!(released.len() >= 3, "{part}");
 
         let rubric: String = released.iter().map(|test| format!("{} = 1\n", test.name)).collect();
-        let parsed =
-            Rubric::parse(&format!("[points]\n{rubric}"), &today).expect("the former names are accepted");
+        let parsed = Rubric::parse(&format!("[points]\n{rubric}"), &current_tests)
+            .expect("the former names are accepted");
         let points: serde_json::Map<_, _> =
             released.iter().map(|test| (test.name.clone(), json!(1.0))).collect();
         let stored: Rubric = serde_json::from_value(json!({ "points": points })).expect("it is readable");
@@ -46,15 +46,14 @@ pub(crate) fn a_released_class_keeps_its_tests_and_points() {
             .iter()
             .map(|test| json!({ "test": test.name, "worth": test.points, "status": "passed" }))
             .collect();
-        let terms = json!({ "kit": "old", "sandbox": "full", "seeds": { "first": 0, "count": 10 } });
-        let student =
-            json!({ "id": "ana", "parts": { &part: { "terms": terms, "files": "", "results": results } } });
+        let conditions = json!({ "kit": "old", "sandbox": "full", "seeds": { "first": 0, "count": 10 } });
+        let student = json!({ "id": "ana", "parts": { &part: { "terms": conditions, "files": "", "results": results } } });
         let student: Student = serde_json::from_value(student).expect("it is readable");
-        let added = OriginalTests::from_results(&[student]).restore(&mut today);
+        let added = OriginalTests::from_results(&[student]).restore(&mut current_tests);
         assert!(added.iter().all(|name| name.ends_with("_adversary")), "{added:?}");
         let numbered = |tests: &[Listed]| {
             Vec::from_iter(tests.iter().map(|test| (test.name[..part.len() + 3].to_owned(), test.points)))
         };
-        assert_eq!(numbered(&today), numbered(&released), "{part}");
+        assert_eq!(numbered(&current_tests), numbered(&released), "{part}");
     }
 }

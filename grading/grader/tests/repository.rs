@@ -18,37 +18,40 @@ fn git_at(time: &str, folder: &Path, arguments: &[&str]) {
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-fn commit_all(made: &Fixture) {
-    git(made.path(), &["init", "-q"]);
-    git(made.path(), &["add", "-A"]);
-    git(made.path(), &["commit", "-qm", "Lab 2A"]);
+fn commit_all(fixture: &Fixture) {
+    git(fixture.path(), &["init", "-q"]);
+    git(fixture.path(), &["add", "-A"]);
+    git(fixture.path(), &["commit", "-qm", "Lab 2A"]);
 }
 
-fn extract_fixture(made: &Fixture) -> ExtractedFiles {
-    extract(&Submission::from_path(made.path()), &list())
+fn extract_fixture(fixture: &Fixture) -> ExtractedFiles {
+    extract(&Submission::from_path(fixture.path()), &list())
 }
 
 pub(crate) fn the_last_commit_counts() {
-    let made = Fixture::with_files(&[(ELECTION, CODE), ("README.md", b"")]);
-    commit_all(&made);
-    assert_eq!(extract_fixture(&made).notes, Vec::<String>::new());
-    made.add(ELECTION, b"changed");
-    made.add("raft/src/core/read.rs", b"new");
+    let fixture = Fixture::with_files(&[(ELECTION, CODE), ("README.md", b"")]);
+    commit_all(&fixture);
+    assert_eq!(extract_fixture(&fixture).notes, Vec::<String>::new());
+    fixture.add(ELECTION, b"changed");
+    fixture.add("raft/src/core/read.rs", b"new");
     for _ in 0..2 {
-        let taken = extract_fixture(&made);
-        assert_eq!(files(&taken), [ELECTION]);
-        assert_eq!(taken.files[ELECTION], CODE);
-        assert_note(&taken.notes, "uncommitted changes: raft/src/core/election.rs, raft/src/core/read.rs");
+        let extracted = extract_fixture(&fixture);
+        assert_eq!(files(&extracted), [ELECTION]);
+        assert_eq!(extracted.files[ELECTION], CODE);
+        assert_note(
+            &extracted.notes,
+            "uncommitted changes: raft/src/core/election.rs, raft/src/core/read.rs",
+        );
         // The same applies after git has packed branches and objects.
-        git(made.path(), &["gc", "-q"]);
+        git(fixture.path(), &["gc", "-q"]);
     }
-    let time = Submission::from_path(made.path()).submitted_at.expect("the commit has a time");
+    let time = Submission::from_path(fixture.path()).submitted_at.expect("the commit has a time");
     assert_eq!(time.to_string(), "2026-10-01T10:00:00Z");
 }
 
 /// Returns the contents of a student file in each commit, newest first.
 fn versions(submission: &Submission) -> Option<Vec<Vec<u8>>> {
-    let history = History::of(submission, &list())?;
+    let history = History::for_submission(submission, &list())?;
     let [line, _] = history.lines();
     line.iter()
         .map(|version| history.files(version.commit.as_ref()?, &list())?.files.remove(ELECTION))
@@ -66,15 +69,15 @@ fn contents(folder: &Path, name: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
     let class = Fixture::new();
-    commit_all(&made);
-    made.add(ELECTION, b"later");
-    git_at("2026-10-09T12:00:00Z", made.path(), &["commit", "-qam", "Lab 2B"]);
+    commit_all(&fixture);
+    fixture.add(ELECTION, b"later");
+    git_at("2026-10-09T12:00:00Z", fixture.path(), &["commit", "-qam", "Lab 2B"]);
     let expected = Some(vec![b"later".to_vec(), CODE.to_vec()]);
-    assert_eq!(versions(&Submission::from_path(made.path())), expected);
+    assert_eq!(versions(&Submission::from_path(fixture.path())), expected);
     let archived = |name: &str| {
-        let files = contents(made.path(), "lab");
+        let files = contents(fixture.path(), "lab");
         let files: Vec<(&str, &[u8])> =
             files.iter().map(|(path, bytes)| (path.as_str(), &bytes[..])).collect();
         let bytes = if name == "ana.zip" { zip(&files) } else { gzip(&tar(&files)) };
@@ -83,7 +86,7 @@ pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
         submission
     };
     assert_eq!(versions(&archived("ana.zip")), expected);
-    git(made.path(), &["gc", "-q"]);
+    git(fixture.path(), &["gc", "-q"]);
     let mut packed = archived("ana.tar.gz");
     assert_eq!(versions(&packed), expected);
     let time = packed.submitted_at.expect("the commit has a time");
@@ -92,32 +95,33 @@ pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
     packed.set_time(time, TimeSource::List);
     assert_eq!(versions(&packed), None);
     // The date of a commit says nothing about files that were changed afterwards.
-    made.add(ELECTION, b"not committed");
+    fixture.add(ELECTION, b"not committed");
     assert_eq!(archived("ana.zip").submitted(), None);
 }
 
 pub(crate) fn reads_bare_repositories() {
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
     let class = Fixture::new();
-    commit_all(&made);
+    commit_all(&fixture);
     for name in ["lab-alice.git", "lab-bob.git"] {
-        let from = made.path().to_string_lossy();
+        let from = fixture.path().to_string_lossy();
         git(class.path(), &["clone", "-q", "--bare", &from, name]);
     }
-    let found = class.find();
-    assert_eq!(ids(&found), ["alice", "bob"]);
-    for one in &found.submissions {
-        assert_eq!(one.platform, Platform::GitHub);
-        let taken = extract(one, &list());
-        assert_eq!((files(&taken), taken.notes.len()), (vec![ELECTION], 0), "{taken:?}");
+    let contents = class.find();
+    assert_eq!(ids(&contents), ["alice", "bob"]);
+    for submission in &contents.submissions {
+        assert_eq!(submission.platform, Platform::GitHub);
+        let extracted = extract(submission, &list());
+        assert_eq!((files(&extracted), extracted.notes.len()), (vec![ELECTION], 0), "{extracted:?}");
     }
 }
 
 pub(crate) fn repository_configuration_never_runs_programs() {
-    let made = Fixture::with_files(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
-    commit_all(&made);
-    let proof = made.path().join("proof");
-    let run = format!("touch '{}'; cat", proof.display());
+    let fixture =
+        Fixture::with_files(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
+    commit_all(&fixture);
+    let marker = fixture.path().join("proof");
+    let run = format!("touch '{}'; cat", marker.display());
     for key in [
         "core.fsmonitor",
         "core.pager",
@@ -126,64 +130,64 @@ pub(crate) fn repository_configuration_never_runs_programs() {
         "diff.evil.textconv",
         "core.sshCommand",
     ] {
-        git(made.path(), &["config", key, &run]);
+        git(fixture.path(), &["config", key, &run]);
     }
-    git(made.path(), &["config", "extensions.partialClone", "origin"]);
-    git(made.path(), &["config", "remote.origin.url", &format!("ext::sh -c {run}")]);
-    std::fs::remove_file(&proof).ok();
-    assert_eq!(extract_fixture(&made).files[ELECTION], CODE);
-    assert!(!proof.exists(), "git executed a command from the repository");
+    git(fixture.path(), &["config", "extensions.partialClone", "origin"]);
+    git(fixture.path(), &["config", "remote.origin.url", &format!("ext::sh -c {run}")]);
+    std::fs::remove_file(&marker).ok();
+    assert_eq!(extract_fixture(&fixture).files[ELECTION], CODE);
+    assert!(!marker.exists(), "git executed a command from the repository");
 }
 
 pub(crate) fn a_history_in_another_folder_is_not_read() {
     let bob = Fixture::with_files(&[(ELECTION, b"bob's")]);
-    let made = Fixture::with_files(&[("raft/src/core/read.rs", CODE)]);
+    let fixture = Fixture::with_files(&[("raft/src/core/read.rs", CODE)]);
     commit_all(&bob);
-    commit_all(&made);
+    commit_all(&fixture);
     let objects = bob.path().join(".git/objects");
-    made.add(".git/objects/info/alternates", objects.to_string_lossy().as_bytes());
+    fixture.add(".git/objects/info/alternates", objects.to_string_lossy().as_bytes());
     let commit = std::fs::read(bob.path().join(".git/refs/heads/main")).expect("the branch has a commit");
-    made.add(".git/refs/heads/main", &commit);
-    let taken = extract_fixture(&made);
-    assert_eq!(files(&taken), ["raft/src/core/read.rs"]);
-    assert_note(&taken.notes, "part of its history is stored in another folder");
+    fixture.add(".git/refs/heads/main", &commit);
+    let extracted = extract_fixture(&fixture);
+    assert_eq!(files(&extracted), ["raft/src/core/read.rs"]);
+    assert_note(&extracted.notes, "part of its history is stored in another folder");
 }
 
 pub(crate) fn a_repository_without_commits_is_read_as_a_folder() {
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
-    git(made.path(), &["init", "-q"]);
-    let taken = extract_fixture(&made);
-    assert_eq!(files(&taken), [ELECTION]);
-    assert_note(&taken.notes, "it contains no commits yet");
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
+    git(fixture.path(), &["init", "-q"]);
+    let extracted = extract_fixture(&fixture);
+    assert_eq!(files(&extracted), [ELECTION]);
+    assert_note(&extracted.notes, "it contains no commits yet");
 }
 
 pub(crate) fn links_and_submodules_are_not_read() {
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
-    commit_all(&made);
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&fixture);
     let module = format!("160000,{},kit", "1".repeat(40));
-    git(made.path(), &["update-index", "--add", "--cacheinfo", &module]);
-    made.add("target.txt", b"../../../../bob/read.rs");
+    git(fixture.path(), &["update-index", "--add", "--cacheinfo", &module]);
+    fixture.add("target.txt", b"../../../../bob/read.rs");
     let link = Command::new(testkit::program("git"))
         .args(["hash-object", "-w", "target.txt"])
-        .current_dir(made.path())
+        .current_dir(fixture.path())
         .output();
     let link = String::from_utf8(link.expect("git is installed").stdout).expect("a name");
     let link = format!("120000,{},raft/src/core/read.rs", link.trim());
-    git(made.path(), &["update-index", "--add", "--cacheinfo", &link]);
-    git(made.path(), &["commit", "-qm", "Odd things"]);
-    let taken = extract_fixture(&made);
-    assert_eq!(files(&taken), [ELECTION]);
-    assert_note(&taken.notes, "`kit` is a git submodule");
-    assert_note(&taken.notes, "`raft/src/core/read.rs` is a link");
+    git(fixture.path(), &["update-index", "--add", "--cacheinfo", &link]);
+    git(fixture.path(), &["commit", "-qm", "Odd things"]);
+    let extracted = extract_fixture(&fixture);
+    assert_eq!(files(&extracted), [ELECTION]);
+    assert_note(&extracted.notes, "`kit` is a git submodule");
+    assert_note(&extracted.notes, "`raft/src/core/read.rs` is a link");
 }
 
 #[cfg(unix)]
 pub(crate) fn git_does_not_wait_for_a_pipe() {
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
-    commit_all(&made);
-    let head = std::fs::read_to_string(made.path().join(".git/refs/heads/main")).expect("a commit");
-    let object = made.path().join(".git/objects").join(&head[..2]).join(head[2..].trim());
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&fixture);
+    let head = std::fs::read_to_string(fixture.path().join(".git/refs/heads/main")).expect("a commit");
+    let object = fixture.path().join(".git/objects").join(&head[..2]).join(head[2..].trim());
     std::fs::remove_file(&object).expect("the file exists");
     assert!(Command::new("mkfifo").arg(&object).status().expect("mkfifo is installed").success());
-    assert_note(&extract_fixture(&made).notes, "part of its history is neither a file nor a folder");
+    assert_note(&extract_fixture(&fixture).notes, "part of its history is neither a file nor a folder");
 }

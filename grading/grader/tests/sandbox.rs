@@ -31,8 +31,8 @@ fn job<'a>(program: &'a (impl AsRef<Path> + ?Sized), writable: &'a [PathBuf], li
 }
 
 /// Returns the command for the test program, with its own folder.
-fn attempt(sandbox: &Sandbox, own: &[PathBuf], arguments: &[&str]) -> Command {
-    let mut command = sandbox.command(&job(GRADE, own, Limits::RUN));
+fn attempt(sandbox: &Sandbox, writable: &[PathBuf], arguments: &[&str]) -> Command {
+    let mut command = sandbox.command(&job(GRADE, writable, Limits::RUN));
     command.args(["inside", "try"]).args(arguments);
     command
 }
@@ -46,7 +46,7 @@ fn folder() -> (tempfile::TempDir, Vec<PathBuf>) {
 pub(crate) fn every_protection_works() {
     for sandbox in sandboxes() {
         let findings = examine(&sandbox).expect("the attempts can be prepared");
-        assert!(findings.iter().all(|one| one.works), "{}: {findings:#?}", sandbox.level());
+        assert!(findings.iter().all(|finding| finding.works), "{}: {findings:#?}", sandbox.level());
     }
 }
 
@@ -55,9 +55,9 @@ pub(crate) fn every_protection_works() {
 fn chroot_without_landlock() -> Sandbox {
     use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
     let calls = [(libc::SYS_landlock_create_ruleset, Vec::new())].into();
-    let processor = std::env::consts::ARCH.try_into().expect("seccomp supports this processor");
+    let arch = std::env::consts::ARCH.try_into().expect("seccomp supports this processor");
     let missing = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
-    let filter = SeccompFilter::new(calls, SeccompAction::Allow, missing, processor).expect("a valid filter");
+    let filter = SeccompFilter::new(calls, SeccompAction::Allow, missing, arch).expect("a valid filter");
     seccompiler::apply_filter(&BpfProgram::try_from(filter).expect("a valid filter")).expect("seccomp works");
     let error = Sandbox::at(Level::Contained).expect_err("Landlock is missing");
     assert!(error.contains("--sandbox chroot"), "{error}");
@@ -69,15 +69,15 @@ pub(crate) fn every_protection_works_without_landlock() {
     let test = || {
         let sandbox = chroot_without_landlock();
         let findings = examine(&sandbox).expect("the attempts can be prepared");
-        assert!(findings.iter().all(|one| one.works), "{findings:#?}");
+        assert!(findings.iter().all(|finding| finding.works), "{findings:#?}");
         // Links that an earlier program left in its folder do not redirect the copies.
-        let (_kept, own) = folder();
-        let (_other, outside) = folder();
+        let (_guard, writable) = folder();
+        let (_outside_guard, outside) = folder();
         for name in ["lib", "dev"] {
-            std::os::unix::fs::symlink(&outside[0], own[0].join(name)).expect("the folder is writable");
+            std::os::unix::fs::symlink(&outside[0], writable[0].join(name)).expect("the folder is writable");
         }
-        let status = attempt(&sandbox, &own, &["write", "file"]).status().expect("the command starts");
-        assert!(status.success() && own[0].join("file").exists());
+        let status = attempt(&sandbox, &writable, &["write", "file"]).status().expect("the command starts");
+        assert!(status.success() && writable[0].join("file").exists());
         assert_eq!(std::fs::read_dir(&outside[0]).expect("the folder exists").count(), 0);
     };
     // A seccomp filter cannot be removed, so it gets a thread of its own.
@@ -94,9 +94,9 @@ pub(crate) fn the_x32_interface_is_blocked() {
             let why = std::io::Error::last_os_error().raw_os_error();
             std::process::exit(if done < 0 { why.unwrap() } else { 0 })
         }";
-    let (_kept, own) = folder();
-    let source = own[0].join("call.rs");
-    let program = own[0].join("call");
+    let (_guard, writable) = folder();
+    let source = writable[0].join("call.rs");
+    let program = writable[0].join("call");
     write_file(&source, PROGRAM);
     let rustc = Command::new("rustc")
         .args([&source, Path::new("-o"), &program])
@@ -106,9 +106,9 @@ pub(crate) fn the_x32_interface_is_blocked() {
     for sandbox in sandboxes() {
         // `getpid`, `kill`, and the x32-specific number for `ptrace`.
         for call in ["39", "62", "521"] {
-            let work = job(&program, &own, Limits::RUN);
-            let ended = sandbox.command(&work).arg(call).status().expect("the command starts");
-            assert_eq!(ended.code(), Some(1), "{}: {call} is not EPERM", sandbox.level());
+            let job = job(&program, &writable, Limits::RUN);
+            let outcome = sandbox.command(&job).arg(call).status().expect("the command starts");
+            assert_eq!(outcome.code(), Some(1), "{}: {call} is not EPERM", sandbox.level());
         }
     }
 }
@@ -116,9 +116,9 @@ pub(crate) fn the_x32_interface_is_blocked() {
 /// In labs 1 and 3, the student's service is linked into the judge.
 pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let workshop = Workshop::acquire(&own[0], &sandbox).expect("the folder is writable");
-        let program = Binary::at(GRADE.into(), own[0].clone());
+        let (_guard, writable) = folder();
+        let workshop = Workshop::acquire(&writable[0], &sandbox).expect("the folder is writable");
+        let program = Binary::at(GRADE.into(), writable[0].clone());
         let (judge, cores) = start_judge(Product::Tests(&["kvserver"]), &program, &program, &workshop)
             .expect("creating the command starts nothing");
         let command = judge.command("run");
@@ -130,16 +130,16 @@ pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
 /// Submissions are built inside the course tree, whose cargo configuration defines aliases.
 pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let place = own[0].join("place");
+        let (_guard, writable) = folder();
+        let class = writable[0].join("place");
 
-        let tree = place.join("tree");
-        write_file(own[0].join(".cargo/config.toml"), "[alias]\nb = 'build'\n");
+        let tree = class.join("tree");
+        write_file(writable[0].join(".cargo/config.toml"), "[alias]\nb = 'build'\n");
         let manifest = "[package]\nname = 'a'\nedition = '2024'\n[lib]\npath = 'lib.rs'\n";
         write_file(tree.join("Cargo.toml"), manifest);
         write_file(tree.join("lib.rs"), "");
-        let toolchain = Toolchain::find(&own[0]).expect("a Rust toolchain is installed");
-        let mut cargo = toolchain.cargo(&sandbox, &tree, &place, Duration::from_secs(60));
+        let toolchain = Toolchain::find(&writable[0]).expect("a Rust toolchain is installed");
+        let mut cargo = toolchain.cargo(&sandbox, &tree, &class, Duration::from_secs(60));
         let output =
             cargo.args(["metadata", "--no-deps", "--format-version=1"]).output().expect("the command starts");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -150,34 +150,37 @@ pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
 pub(crate) fn without_isolation_attempts_succeed_and_limits_apply() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let findings = examine(&sandbox).expect("the attempts can be prepared");
-    let is_limit = |what: &str| {
-        what.contains("is enforced") || what.contains("own folder") || what.contains("background processes")
+    let is_limit = |description: &str| {
+        description.contains("is enforced")
+            || description.contains("own folder")
+            || description.contains("background processes")
     };
     // Process limits do not apply to root.
     let (protections, limits): (Vec<_>, Vec<_>) = findings
         .iter()
-        .filter(|one| !one.description.contains("process limit"))
-        .partition(|one| !is_limit(one.description));
+        .filter(|finding| !finding.description.contains("process limit"))
+        .partition(|finding| !is_limit(finding.description));
     assert_eq!(protections.len(), 5);
     assert!(
-        protections.iter().all(|one| !one.works && one.observed.contains("exited with code 0")),
+        protections.iter().all(|finding| !finding.works && finding.observed.contains("exited with code 0")),
         "{protections:#?}"
     );
-    assert!(limits.iter().all(|one| one.works), "{limits:#?}");
+    assert!(limits.iter().all(|finding| finding.works), "{limits:#?}");
 }
 
 pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let socket = own[0].join("socket");
-        let mut server = attempt(&sandbox, &own, &["serve", socket.to_str().expect("UTF-8")]);
+        let (_guard, writable) = folder();
+        let socket = writable[0].join("socket");
+        let mut server = attempt(&sandbox, &writable, &["serve", socket.to_str().expect("UTF-8")]);
         let mut server = server.spawn().expect("the command starts");
         for _ in 0..3 {
-            let mut said = String::new();
+            let mut output = String::new();
             wait_until("the server has started", || {
-                UnixStream::connect(&socket).is_ok_and(|mut stream| stream.read_to_string(&mut said).is_ok())
+                UnixStream::connect(&socket)
+                    .is_ok_and(|mut stream| stream.read_to_string(&mut output).is_ok())
             });
-            assert_eq!(said, "hello");
+            assert_eq!(output, "hello");
         }
         server.kill().expect("the process is running");
         server.wait().expect("the process has exited");
@@ -187,11 +190,11 @@ pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
 
 pub(crate) fn killing_the_watcher_kills_the_program() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let early = own[0].join("early");
-        let late = own[0].join("late");
+        let (_guard, writable) = folder();
+        let early = writable[0].join("early");
+        let late = writable[0].join("late");
         let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
-        let mut command = attempt(&sandbox, &own, &["leave-and-wait", &texts[0], "600", &texts[1]]);
+        let mut command = attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
         wait_until("the program has started", || early.exists());
         watcher.kill().expect("the process is running");
@@ -216,8 +219,8 @@ pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
 pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let end = |script: &str| {
-        let work = job("/bin/sh", &[], Limits { time: Duration::from_millis(200), ..Limits::RUN });
-        let output = sandbox.command(&work).args(["-c", script]).output().expect("a shell is installed");
+        let job = job("/bin/sh", &[], Limits { time: Duration::from_millis(200), ..Limits::RUN });
+        let output = sandbox.command(&job).args(["-c", script]).output().expect("a shell is installed");
         (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
     };
     assert_eq!(end("echo said; exit 3"), (Outcome::Code(3), "said\n".to_owned()));
@@ -228,8 +231,8 @@ pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
 
 pub(crate) fn a_missing_program_is_reported_as_not_started() {
     for sandbox in sandboxes() {
-        let work = job("/bin/nobody-has-this", &[], Limits::RUN);
-        let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
+        let job = job("/bin/nobody-has-this", &[], Limits::RUN);
+        let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
         assert_eq!(Outcome::from_status(output.status), Outcome::NotStarted);
         assert!(String::from_utf8_lossy(&output.stderr).contains("nobody-has-this"));
     }
@@ -237,45 +240,45 @@ pub(crate) fn a_missing_program_is_reported_as_not_started() {
 
 /// Root runs students' programs as another user.
 pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
-    let (_kept, closed) = folder();
-    let program = closed[0].join("program");
+    let (_guard, private) = folder();
+    let program = private[0].join("program");
     std::fs::copy("/bin/true", &program).expect("the folder is writable");
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700))
         .expect("the test owns the file");
     for sandbox in sandboxes() {
-        let work = job(&program, &[], Limits::RUN);
-        let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
-        let ended = Outcome::from_status(output.status);
+        let job = job(&program, &[], Limits::RUN);
+        let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
+        let outcome = Outcome::from_status(output.status);
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-        let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
-        assert_eq!(ended, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
+        let is_root = std::fs::metadata("/proc/self").is_ok_and(|writable| writable.uid() == 0);
+        assert_eq!(outcome, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
         assert_eq!(errors.contains("chmod o+rX"), is_root, "{errors}");
     }
 }
 
 /// Student code can reference any file on the machine at compile time.
 pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
-    let said = |command: &mut Command| {
+    let output = |command: &mut Command| {
         String::from_utf8_lossy(&command.output().expect("the command starts").stdout).trim().to_owned()
     };
-    let sysroot = PathBuf::from(said(Command::new("rustc").args(["--print", "sysroot"])));
-    let (_other, outside) = folder();
+    let sysroot = PathBuf::from(output(Command::new("rustc").args(["--print", "sysroot"])));
+    let (_outside_guard, outside) = folder();
     let secret = outside[0].join("secret");
     write_file(&secret, "the hidden tests");
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
+        let (_guard, writable) = folder();
         let compile = |code: &str| {
-            write_file(own[0].join("main.rs"), code);
-            let work = Job {
+            write_file(writable[0].join("main.rs"), code);
+            let job = Job {
                 program: &sysroot.join("bin/rustc"),
-                directory: &own[0],
+                directory: &writable[0],
                 readable: std::slice::from_ref(&sysroot),
-                writable: &own,
+                writable: &writable,
                 limits: Limits::BUILD,
                 purpose: Purpose::Build,
             };
             let output = sandbox
-                .command(&work)
+                .command(&job)
                 .env("PATH", "/usr/bin")
                 .arg("main.rs")
                 .output()
@@ -283,9 +286,9 @@ pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
             (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned())
         };
         assert_eq!(compile("fn main() {}"), (Outcome::Code(0), String::new()), "{}", sandbox.level());
-        assert!(own[0].join("main").exists());
-        let (ended, errors) = compile(&format!("fn main() {{ print!(include_str!({secret:?})) }}"));
-        assert_eq!(ended, Outcome::Code(1));
+        assert!(writable[0].join("main").exists());
+        let (outcome, errors) = compile(&format!("fn main() {{ print!(include_str!({secret:?})) }}"));
+        assert_eq!(outcome, Outcome::Code(1));
         assert!(errors.contains("couldn't read"), "{errors}");
     }
 }

@@ -34,7 +34,7 @@ fn commands_find_students_by_name_and_whole_groups() {
         member("10024", "Sample, Ana", ""),
     ];
     save_members(&store, &members);
-    let found = |name: &str| {
+    let find_ids = |name: &str| {
         show::rows(&store, name)
             .map(|rows| Vec::from_iter(rows.into_iter().map(|row| row.member.id)).join(" "))
     };
@@ -47,12 +47,12 @@ fn commands_find_students_by_name_and_whole_groups() {
         ("team rocket", "10021 10022"),
         ("teamrocket", "10021 10022"),
     ] {
-        assert_eq!(found(name).as_deref(), Ok(ids), "{name}");
+        assert_eq!(find_ids(name).as_deref(), Ok(ids), "{name}");
     }
     for both in ["Ana Sample", "sample"] {
-        let why = found(both).expect_err("the name is ambiguous").sentence;
+        let error = find_ids(both).expect_err("the name is ambiguous").sentence;
         assert_eq!(
-            why,
+            error,
             format!(
                 "`{both}` is ambiguous: it could be 10023 (Sample, Ana) or 10024 (Sample, Ana). Specify one \
                 of them"
@@ -72,10 +72,10 @@ fn commands_find_students_by_name_and_whole_groups() {
 /// A spreadsheet would include a zero in sums and averages.
 #[test]
 fn the_table_shows_no_number_for_ungraded_parts() {
-    let open = student("alice", [Status::NotGraded; 2], "held");
+    let ungraded = student("alice", [Status::NotGraded; 2], "held");
     let half = student("bob", [Status::NotGraded, Status::Passed], "held");
     let failed = student("carol", [Status::Failed; 2], "wrong");
-    let (folder, store) = store(&[open, half, failed]);
+    let (folder, store) = store(&[ungraded, half, failed]);
     write_grades(&store);
     let table = text(&folder, "grades.csv");
     assert_eq!(
@@ -87,14 +87,16 @@ fn the_table_shows_no_number_for_ungraded_parts() {
 #[test]
 fn dry_run_lists_submissions_by_student() {
     let folder = temp_dir();
-    let place = folder.path();
-    write_file(place.join("rossigiulia_LATE_10016_500018_election.rs"), "// An election.\n");
-    write_file(place.join("pranksterjoe_10020_500040_raft.zip"), "no archive");
-    write_file(place.join("class.csv"), "id,name\n10016,Giulia Rossi\n10020,Joe\n10030,Li Zhou\n");
-    let found = grader::intake::find(place).expect("a class");
-    let list = grader::people::ClassList::load(&place.join("class.csv"), &Rubric::default()).expect("a list");
-    let linked = grader::people::link(Some(&list), &found.submissions);
-    let table = grader::commands::dry_run::table(&found, &linked, &kit().list, &Rubric::default(), &[]);
+    let class = folder.path();
+    write_file(class.join("rossigiulia_LATE_10016_500018_election.rs"), "// An election.\n");
+    write_file(class.join("pranksterjoe_10020_500040_raft.zip"), "no archive");
+    write_file(class.join("class.csv"), "id,name\n10016,Giulia Rossi\n10020,Joe\n10030,Li Zhou\n");
+    let contents = grader::intake::find(class).expect("a class");
+    let class_list =
+        grader::people::ClassList::load(&class.join("class.csv"), &Rubric::default()).expect("a list");
+    let matches = grader::people::link(Some(&class_list), &contents.submissions);
+    let table =
+        grader::commands::dry_run::table(&contents, &matches, &kit().student_files, &Rubric::default(), &[]);
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(
         lines[0],
@@ -112,12 +114,12 @@ fn dry_run_lists_submissions_by_student() {
 fn reports_late_submissions_without_a_penalty() {
     let mut late = row("alice", [Status::Passed; 2], "");
     late.member.late.insert("lab2a".to_owned(), None);
-    let mut known = row("bob", [Status::Passed; 2], "");
-    known.member.late.insert("lab2a".to_owned(), Some(60));
-    let mut book = Gradebook { rows: vec![late, known], ..Gradebook::default() };
-    assert_eq!(book.unpenalized_note(), None);
-    book.rubric.late = Some("10% a day".parse().expect("the late rule is valid"));
-    let note = book.unpenalized_note().expect("a note is necessary");
+    let mut measured = row("bob", [Status::Passed; 2], "");
+    measured.member.late.insert("lab2a".to_owned(), Some(60));
+    let mut gradebook = Gradebook { rows: vec![late, measured], ..Gradebook::default() };
+    assert_eq!(gradebook.unpenalized_note(), None);
+    gradebook.rubric.late = Some("10% a day".parse().expect("the late rule is valid"));
+    let note = gradebook.unpenalized_note().expect("a note is necessary");
     assert!(note.contains("`late = \"10% a day\"` has no effect for alice."), "{note}");
 }
 
@@ -130,9 +132,9 @@ fn settle_arguments(folder: &tempfile::TempDir, words: &[&str]) -> SettleArgumen
 
 #[test]
 fn held_submissions_are_not_zero_before_a_decision() {
-    let held = "`raft.zip` is damaged or incomplete. Submit it again.";
-    let mut broken = student("bob", [Status::NotGraded; 2], held);
-    lab2a(&mut broken).notes = vec![held.to_owned()];
+    let reason = "`raft.zip` is damaged or incomplete. Submit it again.";
+    let mut broken = student("bob", [Status::NotGraded; 2], reason);
+    lab2a(&mut broken).notes = vec![reason.to_owned()];
     let (folder, store) = store(&[student("alice", [Status::Passed; 2], ""), broken.clone()]);
     write_grades(&store);
     let page = text(&folder, "reports/bob.html");
@@ -143,43 +145,43 @@ fn held_submissions_are_not_zero_before_a_decision() {
     let class = text(&folder, "class.html");
     assert!(class.contains("lab2: median 12.5") && class.contains("1 not fully graded"), "{class}");
     let before = summary::load_previous(&store).expect("the data is readable");
-    let settle = |words: &[&str]| settle::main(&settle_arguments(&folder, words));
-    settle(&["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
-    let told = diff::changes_since(&before, &load_grades(&store).rows);
-    assert!(told.contains("  bob: ? → 0\n"), "{told}");
+    let on_result = |words: &[&str]| settle::main(&settle_arguments(&folder, words));
+    on_result(&["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
+    let changes = diff::changes_since(&before, &load_grades(&store).rows);
+    assert!(changes.contains("  bob: ? → 0\n"), "{changes}");
     let points = || load_grades(&store).rows[1].points("lab2");
-    assert_eq!((points().points, points().open), (0.0, 0.0));
+    assert_eq!((points().points, points().ungraded), (0.0, 0.0));
     assert!(text(&folder, "reports/bob.html").contains("no points: nothing is in it"));
     assert!(!text(&folder, "class.html").contains("not fully graded"));
-    let error = settle(&["alice", "zero"]).expect_err("alice has no open results");
+    let error = on_result(&["alice", "zero"]).expect_err("alice has no open results");
     assert!(error.sentence.contains("alice has no results awaiting a decision"), "{error}");
     // The decision still applies after another run with the same files. Different files need a new review.
     store.save(&broken).expect("the folder is writable");
-    assert_eq!(points().open, 0.0);
+    assert_eq!(points().ungraded, 0.0);
     lab2a(&mut broken).files = "others".to_owned();
     store.save(&broken).expect("the folder is writable");
-    assert_eq!(points().open, 12.5);
+    assert_eq!(points().ungraded, 12.5);
 }
 
 /// After approval, the readable files of a damaged archive are graded, and so is code that was held.
 #[test]
 fn approved_submissions_are_graded() {
-    let held = "held for review: raft/src/core/election.rs:3: `unsafe`";
-    let alice = student("alice", [Status::NotGraded; 2], held);
+    let reason = "held for review: raft/src/core/election.rs:3: `unsafe`";
+    let alice = student("alice", [Status::NotGraded; 2], reason);
     let (folder, store) = store(std::slice::from_ref(&alice));
     let arguments = settle_arguments(&folder, &["alice", "grade"]);
     assert_eq!(arguments.verdict, Verdict::Grade);
     assert_eq!(settle::record_decision(&store, &alice, &arguments), Ok(vec!["lab2a".to_owned()]));
     let decisions = Decisions::load(&store).expect("the data is readable");
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
-    let to_grade = |id, files, notes: &[String]| {
+    let approved_parts = |id, files, notes: &[String]| {
         decisions.approved_parts(id, parts.iter(), files, notes).into_iter().collect::<Vec<_>>()
     };
-    assert_eq!(to_grade("alice", "", &[]), ["lab2a"]);
+    assert_eq!(approved_parts("alice", "", &[]), ["lab2a"]);
     for (id, files, notes) in
         [("bob", "", &[][..]), ("alice", "others", &[]), ("alice", "", &["`b.zip` is damaged".to_owned()])]
     {
-        assert!(to_grade(id, files, notes).is_empty(), "{id} {files} {notes:?}");
+        assert!(approved_parts(id, files, notes).is_empty(), "{id} {files} {notes:?}");
     }
     // The wording of notes can change between versions, so if there are any files, only the files are compared.
     let mut reviewed = alice.clone();
@@ -189,5 +191,5 @@ fn approved_submissions_are_graded() {
     let reworded = ["`b.zip` cannot be read completely".to_owned()];
     assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded).contains("lab2a"));
     // The points remain pending until the tests have run.
-    assert_eq!(load_grades(&store).rows[0].points("").open, 12.5);
+    assert_eq!(load_grades(&store).rows[0].points("").ungraded, 12.5);
 }

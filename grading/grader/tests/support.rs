@@ -40,7 +40,7 @@ pub(crate) fn member(id: &str, submission: &str) -> Member {
 }
 
 pub(crate) fn adjustment(id: &str, part: &str, points: f64, reason: &str) -> Adjustment {
-    Adjustment { id: id.to_owned(), part: part.to_owned(), points, why: reason.to_owned(), date: None }
+    Adjustment { id: id.to_owned(), part: part.to_owned(), points, reason: reason.to_owned(), date: None }
 }
 
 pub(crate) fn lab2a(student: &mut Student) -> &mut PartResult {

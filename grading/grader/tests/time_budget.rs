@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 const SEEDS: Seeds = Seeds { first: 0, count: 10, secret: false };
 
 fn test(name: &str) -> Test {
-    Test { name: name.to_owned(), part: "lab2a".to_owned(), points: 1.0, sentence: String::new() }
+    Test { name: name.to_owned(), part: "lab2a".to_owned(), points: 1.0, description: String::new() }
 }
 
 /// Returns the instant that was `seconds` seconds ago.
@@ -22,34 +22,34 @@ fn submissions_far_slower_than_the_reference_are_stopped() {
     let [first, second] = ["lab2a_01", "lab2a_02"].map(test);
     // The reference takes 100 s for ten runs of each test.
     let times = ReferenceTimes::from([("lab2a_01".to_owned(), 2_000.0), ("lab2a_02".to_owned(), 8_000.0)]);
-    let all = [(&first, SEEDS), (&second, SEEDS)];
-    let mut pace = TimeBudget::new(&times, &all, None);
-    assert!(!pace.is_exhausted(ago(700)) && pace.is_exhausted(ago(2_001)));
-    pace.charge(ago(1_200), &[&first], SEEDS);
-    assert!(!pace.is_exhausted(ago(790)) && pace.is_exhausted(ago(801)));
+    let tests = [(&first, SEEDS), (&second, SEEDS)];
+    let mut budget = TimeBudget::new(&times, &tests, None);
+    assert!(!budget.is_exhausted(ago(700)) && budget.is_exhausted(ago(2_001)));
+    budget.charge(ago(1_200), &[&first], SEEDS);
+    assert!(!budget.is_exhausted(ago(790)) && budget.is_exhausted(ago(801)));
     assert_eq!(
-        pace.stop_reason(),
+        budget.stop_reason(),
         "Stopped after running tests for 20 minutes: this code is 60 times slower than the reference solution."
     );
 }
 
 #[test]
 fn the_minimum_limit_and_the_courses_limit_apply() {
-    let one = test("lab2a_01");
+    let only_test = test("lab2a_01");
     let times = ReferenceTimes::from([("lab2a_01".to_owned(), 1.0)]);
-    let all = [(&one, SEEDS)];
-    assert!(!TimeBudget::new(&times, &all, None).is_exhausted(ago(590)));
-    let mut short = TimeBudget::new(&times, &all, Some(Duration::from_secs(60)));
+    let tests = [(&only_test, SEEDS)];
+    assert!(!TimeBudget::new(&times, &tests, None).is_exhausted(ago(590)));
+    let mut short = TimeBudget::new(&times, &tests, Some(Duration::from_secs(60)));
     assert!(short.is_exhausted(ago(61)));
     // If the reference was just as slow, the message does not blame the code.
     let busy = ReferenceTimes::from([("lab2a_01".to_owned(), 6_000.0)]);
-    short = TimeBudget::new(&busy, &all, Some(Duration::from_secs(60)));
-    short.charge(ago(60), &[&one], SEEDS);
+    short = TimeBudget::new(&busy, &tests, Some(Duration::from_secs(60)));
+    short.charge(ago(60), &[&only_test], SEEDS);
     assert_eq!(
         short.stop_reason(),
         "Stopped after running tests for a minute: this is the course's time limit."
     );
     // There is no limit on a platform's machine, where the reference's times are unknown, or for approved submissions.
-    assert!(!TimeBudget::new(&ReferenceTimes::new(), &all, None).is_exhausted(ago(5_000)));
+    assert!(!TimeBudget::new(&ReferenceTimes::new(), &tests, None).is_exhausted(ago(5_000)));
     assert!(!TimeBudget::unlimited(&times).is_exhausted(ago(5_000)));
 }

@@ -6,7 +6,7 @@ const MARKER_PREFIX: &str = "<!-- made: ";
 /// unchanged.
 pub(super) fn replace<E>(
     text: &str,
-    mut make: impl FnMut(&str) -> Result<Option<String>, E>,
+    mut generate: impl FnMut(&str) -> Result<Option<String>, E>,
 ) -> Result<String, E> {
     let mut out = String::with_capacity(text.len());
     let mut lines = text.split_inclusive('\n').peekable();
@@ -18,18 +18,19 @@ pub(super) fn replace<E>(
         if quoted {
             continue;
         }
-        let what = line.trim_end().strip_prefix(MARKER_PREFIX).and_then(|rest| rest.strip_suffix(" -->"));
-        let Some(what) = what else { continue };
+        let block_name =
+            line.trim_end().strip_prefix(MARKER_PREFIX).and_then(|rest| rest.strip_suffix(" -->"));
+        let Some(block_name) = block_name else { continue };
         let fenced = lines.peek().is_some_and(|line| line.starts_with("```"));
         let mut old = String::new();
         while let Some(line) = lines.next_if(|line| fenced || !line.trim().is_empty()) {
-            let ends = fenced && !old.is_empty() && line.starts_with("```");
+            let is_closing_fence = fenced && !old.is_empty() && line.starts_with("```");
             old.push_str(line);
-            if ends {
+            if is_closing_fence {
                 break;
             }
         }
-        out.push_str(&make(what)?.unwrap_or(old));
+        out.push_str(&generate(block_name)?.unwrap_or(old));
     }
     Ok(out)
 }

@@ -32,7 +32,7 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
     let tree = Tree::open(&course.workspace.root, &course.files)?;
     tree.touch_all()?;
     for (line, step) in &steps {
-        execute(&tree, step).map_err(|why| CliError::failed(format!("{page}:{line}: {why}")))?;
+        execute(&tree, step).map_err(|error| CliError::failed(format!("{page}:{line}: {error}")))?;
     }
     println!("All {} steps in {page} succeeded.", steps.len());
     Ok(ExitCode::SUCCESS)
@@ -47,11 +47,12 @@ pub fn check_changes_apply(files: &Files) -> Result<(), String> {
     let page = format!("{BOOK}instructors/extend.md");
     let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let steps = steps(&text);
-    let folder = tempfile::tempdir().map_err(|why| format!("cannot create a temporary directory: {why}"))?;
+    let folder =
+        tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"))?;
     let changed = |step: &Step<'_>| match step {
         Step::Apply(patch) => {
-            let named = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));
-            named.map(str::to_owned).collect::<Vec<_>>()
+            let paths = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));
+            paths.map(str::to_owned).collect::<Vec<_>>()
         }
         Step::Write { .. } | Step::Run(_) => Vec::new(),
     };
@@ -61,12 +62,12 @@ pub fn check_changes_apply(files: &Files) -> Result<(), String> {
         }
     }
     for (line, step) in &steps {
-        let done = match step {
+        let result = match step {
             Step::Write { path, text } => write(folder.path(), path, text.as_bytes()),
             Step::Apply(patch) => apply(folder.path(), patch),
             Step::Run(_) => Ok(()),
         };
-        done.map_err(|why| format!("{page}:{line}: {why}"))?;
+        result.map_err(|error| format!("{page}:{line}: {error}"))?;
     }
     Ok(())
 }
@@ -81,12 +82,12 @@ fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
             file = rest.split('`').next();
         }
         let Some(language) = line.strip_prefix("```") else { continue };
-        let inside = lines.by_ref().take_while(|(_, line)| !line.starts_with("```"));
+        let block = lines.by_ref().take_while(|(_, line)| !line.starts_with("```"));
         if language == "sh" {
-            steps.extend(inside.map(|(number, line)| (number, Step::Run(line))));
+            steps.extend(block.map(|(number, line)| (number, Step::Run(line))));
             continue;
         }
-        let text = inside.map(|(_, line)| format!("{line}\n")).collect();
+        let text = block.map(|(_, line)| format!("{line}\n")).collect();
         match (file.take(), language) {
             (Some(path), _) => steps.push((number, Step::Write { path, text })),
             (None, "diff") => steps.push((number, Step::Apply(text))),
@@ -107,8 +108,8 @@ fn execute(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
 fn write(root: &Path, path: &str, bytes: &[u8]) -> Result<(), String> {
     let path = root.join(path);
     let folder = path.parent().unwrap_or(root);
-    let written = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, bytes));
-    written.map_err(|why| format!("cannot write {}: {why}", path.display()))
+    let result = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, bytes));
+    result.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 fn apply(root: &Path, patch: &str) -> Result<(), String> {
@@ -120,14 +121,14 @@ fn apply(root: &Path, patch: &str) -> Result<(), String> {
         .stdin(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(|why| format!("cannot start git: {why}"))?;
+        .map_err(|error| format!("cannot start git: {error}"))?;
     let mut input = git.stdin.take().ok_or("cannot write to git's standard input")?;
-    input.write_all(patch.as_bytes()).map_err(|why| format!("cannot pass the patch to git: {why}"))?;
+    input.write_all(patch.as_bytes()).map_err(|error| format!("cannot pass the patch to git: {error}"))?;
     drop(input);
-    let ended = git.wait_with_output().map_err(|why| format!("cannot read git's output: {why}"))?;
-    match ended.status.success() {
+    let output = git.wait_with_output().map_err(|error| format!("cannot read git's output: {error}"))?;
+    match output.status.success() {
         true => Ok(()),
-        false => Err(format!("this change no longer applies:\n{}", String::from_utf8_lossy(&ended.stderr))),
+        false => Err(format!("this change no longer applies:\n{}", String::from_utf8_lossy(&output.stderr))),
     }
 }
 
@@ -139,16 +140,16 @@ fn run(tree: &Tree<'_>, command: &str) -> Result<(), String> {
     if let Some(target) = tree.target() {
         shell.env("CARGO_TARGET_DIR", target);
     }
-    let ended = shell.output().map_err(|why| format!("cannot start a shell: {why}"))?;
-    let printed = String::from_utf8_lossy(&ended.stdout);
+    let output = shell.output().map_err(|error| format!("cannot start a shell: {error}"))?;
+    let printed = String::from_utf8_lossy(&output.stdout);
     let mut tests = printed.lines().filter(|line| line.starts_with("running ")).peekable();
     if tests.peek().is_some() && tests.all(|line| line.starts_with("running 0 ")) {
         return Err(format!("`{command}` runs no tests"));
     }
-    if ended.status.success() {
+    if output.status.success() {
         return Ok(());
     }
-    let said =
-        [ended.stdout, ended.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    Err(format!("`{command}` failed:\n{}", said.trim_end()))
+    let text =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    Err(format!("`{command}` failed:\n{}", text.trim_end()))
 }

@@ -45,21 +45,21 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
         return follow::main(&course);
     }
     if arguments.tables {
-        return update(root, &course.files, arguments.check, |what| table(what, &course.files));
+        return update(root, &course.files, arguments.check, |block_name| table(block_name, &course.files));
     }
     let folder = bench::temporary_directory()?;
     let program = folder.path().join("mistaken");
     build_tour_mutant(&course, &program)?;
-    let wrong = steps::find_mismatches(root, &course.files)?;
-    if !wrong.is_empty() {
+    let mismatches = steps::find_mismatches(root, &course.files)?;
+    if !mismatches.is_empty() {
         return Err(CliError::failed(format!(
             "a chapter's steps do not match the tests:\n{}",
-            wrong.join("\n")
+            mismatches.join("\n")
         )));
     }
-    update(root, &course.files, arguments.check, |what| match what.strip_prefix(OUTPUT_PREFIX) {
+    update(root, &course.files, arguments.check, |block_name| match block_name.strip_prefix(OUTPUT_PREFIX) {
         Some(command) => output(course.workspace.cargo(), command, &program).map(Some),
-        None => table(what, &course.files),
+        None => table(block_name, &course.files),
     })
 }
 
@@ -68,14 +68,14 @@ fn update(
     root: &Path,
     files: &Files,
     check: bool,
-    make: impl Fn(&str) -> Result<Option<String>, CliError>,
+    generate: impl Fn(&str) -> Result<Option<String>, CliError>,
 ) -> Result<ExitCode, CliError> {
     let mut changed = Vec::new();
     for (path, text) in pages(files) {
-        let new = block::replace(text, &make)?;
+        let new = block::replace(text, &generate)?;
         if new != text {
             if !check {
-                let failed = |why| CliError::failed(format!("cannot write {path}: {why}"));
+                let failed = |error| CliError::failed(format!("cannot write {path}: {error}"));
                 std::fs::write(root.join(path), new).map_err(failed)?;
             }
             changed.push(path.to_owned());
@@ -85,10 +85,10 @@ fn update(
 }
 
 /// Returns the table for a block, or `None` if the block holds the output of a command.
-fn table(what: &str, files: &Files) -> Result<Option<String>, CliError> {
-    match what.starts_with(OUTPUT_PREFIX) {
+fn table(block_name: &str, files: &Files) -> Result<Option<String>, CliError> {
+    match block_name.starts_with(OUTPUT_PREFIX) {
         true => Ok(None),
-        false => tables::table(what, files).map(Some).map_err(CliError::failed),
+        false => tables::table(block_name, files).map(Some).map_err(CliError::failed),
     }
 }
 
@@ -106,7 +106,7 @@ pub fn pages(files: &Files) -> BTreeMap<&str, &str> {
 pub fn stale_tables(files: &Files) -> Result<Vec<&str>, CliError> {
     let mut stale = Vec::new();
     for (path, text) in pages(files) {
-        if block::replace(text, |what| table(what, files))? != text {
+        if block::replace(text, |block_name| table(block_name, files))? != text {
             stale.push(path);
         }
     }
@@ -116,8 +116,8 @@ pub fn stale_tables(files: &Files) -> Result<Vec<&str>, CliError> {
 /// Builds the lab 2 scenarios with the guided tour's bug, and copies the binary to `program`.
 fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
     let root = &course.workspace.root;
-    let all = corpus::mutants(&course.files)?;
-    let mutant = all.iter().find(|mutant| mutant.id == TOUR_MUTANT);
+    let mutants = corpus::mutants(&course.files)?;
+    let mutant = mutants.iter().find(|mutant| mutant.id == TOUR_MUTANT);
     let mutant = mutant.ok_or_else(|| {
         CliError::usage(format!("the guided tour needs the mutant {TOUR_MUTANT}, which does not exist"))
     })?;
@@ -140,10 +140,10 @@ fn output(mut cargo: Command, command: &str, program: &Path) -> Result<String, C
     let output = cargo.output().map_err(labs::targets::cargo_spawn_error)?;
     let text = String::from_utf8_lossy(&output.stdout).trim_end().to_owned();
     if text.is_empty() {
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         return Err(CliError::failed(format!(
             "`{command}` printed nothing to standard output; standard error: {}",
-            said.trim_end()
+            stderr.trim_end()
         )));
     }
     Ok(format!("```text\n{text}\n```\n"))

@@ -41,10 +41,10 @@ struct Step {
 
 /// Returns a message for every incorrect claim in lab 2's chapters.
 pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>, CliError> {
-    let list = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-    let list = StudentFiles::parse(&list).map_err(CliError::failed)?;
-    let (switched, regions) = insert_switches(files)?;
-    let mut tree = Tree::open(root, &switched)?;
+    let text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+    let student_files = StudentFiles::parse(&text).map_err(CliError::failed)?;
+    let (instrumented, regions) = insert_switches(files)?;
+    let mut tree = Tree::open(root, &instrumented)?;
     let program = match tree.build_with(&BTreeMap::new(), DEFAULT_PACKAGE, "switched")? {
         BuildOutcome::Suites(suites) if !suites.is_empty() => {
             let program = tree.root().join("switched");
@@ -54,42 +54,48 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
         BuildOutcome::Suites(_) => {
             return Err(CliError::failed("the package has no scenarios, so no step can be checked"));
         }
-        BuildOutcome::CompileError(said) => {
-            return Err(CliError::failed(format!("the instrumented copy does not compile:\n{said}")));
+        BuildOutcome::CompileError(errors) => {
+            return Err(CliError::failed(format!("the instrumented copy does not compile:\n{errors}")));
         }
     };
     let folder = tree.root().join(DEFAULT_PACKAGE);
-    let mut wrong = Vec::new();
-    for (place, part) in list.parts.iter().enumerate().filter(|(_, part)| part.lab.starts_with("lab2")) {
+    let mut mismatches = Vec::new();
+    for (index, part) in
+        student_files.parts.iter().enumerate().filter(|(_, part)| part.lab.starts_with("lab2"))
+    {
         let page = format!("{BOOK}src/{}.md", part.lab);
         let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-        let later: BTreeSet<&str> = list.parts[place + 1..].iter().map(|part| part.lab.as_str()).collect();
-        let all: BTreeSet<String> = tests(files).into_iter().map(|test| test.name).collect();
-        let mut open: BTreeSet<String> = all.into_iter().filter(|name| name.starts_with(&part.lab)).collect();
-        let mut written = BTreeSet::new();
+        let later: BTreeSet<&str> =
+            student_files.parts[index + 1..].iter().map(|part| part.lab.as_str()).collect();
+        let all_tests: BTreeSet<String> = tests(files).into_iter().map(|test| test.name).collect();
+        let mut failing: BTreeSet<String> =
+            all_tests.into_iter().filter(|name| name.starts_with(&part.lab)).collect();
+        let mut implemented = BTreeSet::new();
         for step in steps(&text) {
-            written.extend(step.functions.iter().cloned());
-            let hidden = regions.iter().filter(|(lab, function)| {
-                later.contains(lab.as_str()) || (*lab == part.lab && !written.contains(function))
+            implemented.extend(step.functions.iter().cloned());
+            let disabled = regions.iter().filter(|(lab, function)| {
+                later.contains(lab.as_str()) || (*lab == part.lab && !implemented.contains(function))
             });
-            let hidden: Vec<String> = hidden.map(|(lab, function)| format!("{lab}:{function}")).collect();
-            let passed = passing_tests(&program, &folder, &part.lab, &hidden.join(","))?;
-            let said: BTreeSet<String> = match &step.passes {
-                None => open.clone(),
-                Some(some) => {
-                    let named = |name: &&String| some.iter().any(|one| name.starts_with(one.as_str()));
-                    open.iter().filter(named).cloned().collect()
+            let disabled: Vec<String> = disabled.map(|(lab, function)| format!("{lab}:{function}")).collect();
+            let passed = passing_tests(&program, &folder, &part.lab, &disabled.join(","))?;
+            let expected: BTreeSet<String> = match &step.passes {
+                None => failing.clone(),
+                Some(prefixes) => {
+                    let is_listed =
+                        |name: &&String| prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()));
+                    failing.iter().filter(is_listed).cloned().collect()
                 }
             };
-            let now: BTreeSet<String> = open.intersection(&passed).cloned().collect();
-            let complaint = |name: &String, what| format!("{page}: after \"{}\", {name} {what}", step.title);
-            wrong.extend(said.difference(&now).map(|name| complaint(name, "does not pass yet")));
-            let silent = "passes, but the step does not list it";
-            wrong.extend(now.difference(&said).map(|name| complaint(name, silent)));
-            open.retain(|name| !now.contains(name));
+            let now: BTreeSet<String> = failing.intersection(&passed).cloned().collect();
+            let problem =
+                |name: &String, detail| format!("{page}: after \"{}\", {name} {detail}", step.title);
+            mismatches.extend(expected.difference(&now).map(|name| problem(name, "does not pass yet")));
+            let unlisted = "passes, but the step does not list it";
+            mismatches.extend(now.difference(&expected).map(|name| problem(name, unlisted)));
+            failing.retain(|name| !now.contains(name));
         }
     }
-    Ok(wrong)
+    Ok(mismatches)
 }
 
 /// Returns the steps of a chapter.
@@ -105,7 +111,7 @@ fn steps(page: &str) -> Vec<Step> {
         if let Some(rest) = line.strip_prefix("- `") {
             step.functions.extend(codes(&format!("`{}", rest.split(':').next().unwrap_or_default())));
         } else if let Some(passes) = line.strip_prefix("**Passes now:**") {
-            step.passes = Some(codes(passes)).filter(|some| !some.is_empty());
+            step.passes = Some(codes(passes)).filter(|prefixes| !prefixes.is_empty());
         }
     }
     steps
@@ -113,10 +119,12 @@ fn steps(page: &str) -> Vec<Step> {
 
 /// Returns the files with a switch inserted into every region, and the regions by part and function.
 fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliError> {
-    let mut switched = files.clone();
-    let mut all = BTreeSet::new();
-    let inside = format!("{DEFAULT_PACKAGE}/src/");
-    for (path, bytes) in files.iter().filter(|(path, _)| path.starts_with(&inside) && path.ends_with(".rs")) {
+    let mut instrumented = files.clone();
+    let mut functions = BTreeSet::new();
+    let source_dir = format!("{DEFAULT_PACKAGE}/src/");
+    for (path, bytes) in
+        files.iter().filter(|(path, _)| path.starts_with(&source_dir) && path.ends_with(".rs"))
+    {
         let text = String::from_utf8_lossy(bytes);
         let regions = regions::find(&text)
             .map_err(|error| CliError::failed(format!("{path}:{}: {}", error.line, error.sentence)))?;
@@ -128,15 +136,15 @@ fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>),
             };
             let name = format!("{}:{}", region.lab, region.function);
             line.push_str(&format!(" if labrpc::hidden({name:?}) {{ labrpc::not_implemented!({name:?}) }}"));
-            all.insert((region.lab, region.function));
+            functions.insert((region.lab, region.function));
         }
-        switched.insert(path.clone(), (lines.join("\n") + "\n").into_bytes());
+        instrumented.insert(path.clone(), (lines.join("\n") + "\n").into_bytes());
     }
-    let library = switched.get_mut("labrpc/src/lib.rs");
+    let library = instrumented.get_mut("labrpc/src/lib.rs");
     let library = library
         .ok_or_else(|| CliError::failed("labrpc has no library file, so functions cannot be disabled"))?;
     library.extend_from_slice(SWITCH.as_bytes());
-    Ok((switched, all))
+    Ok((instrumented, functions))
 }
 
 /// Returns the tests in this part that pass when these functions are treated as unimplemented.
@@ -144,12 +152,13 @@ fn passing_tests(
     program: &PathBuf,
     folder: &Path,
     part: &str,
-    hidden: &str,
+    disabled: &str,
 ) -> Result<BTreeSet<String>, CliError> {
     let mut tests = Command::new(program);
-    tests.arg(part).current_dir(folder).env(DISABLED_FUNCTIONS_VAR, hidden).stderr(Stdio::null());
-    let output =
-        tests.output().map_err(|why| CliError::failed(format!("cannot start the test program: {why}")))?;
+    tests.arg(part).current_dir(folder).env(DISABLED_FUNCTIONS_VAR, disabled).stderr(Stdio::null());
+    let output = tests
+        .output()
+        .map_err(|error| CliError::failed(format!("cannot start the test program: {error}")))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let passed = text.lines().filter_map(|line| line.strip_prefix("test ")?.strip_suffix("... ok"));
     Ok(passed.map(|name| name.trim().to_owned()).collect())

@@ -11,17 +11,17 @@ pub struct Test {
     /// Its points.
     pub points: u32,
     /// What it checks.
-    pub sentence: String,
+    pub description: String,
 }
 
 /// Returns the table that a page asks for: `tests of lab2a`, or `rules E` for the rules whose ids start with E.
 ///
 /// # Errors
 /// Returns an error if the table is unknown or would be empty.
-pub fn table(what: &str, files: &Files) -> Result<String, String> {
+pub fn table(block_name: &str, files: &Files) -> Result<String, String> {
     let mut out = String::new();
-    let rows = match what.split_once(' ') {
-        None if what == "points" => {
+    let rows = match block_name.split_once(' ') {
+        None if block_name == "points" => {
             out.push_str("| part | tests | points |\n|---|---:|---:|\n");
             points(&tests(files))
         }
@@ -29,19 +29,21 @@ pub fn table(what: &str, files: &Files) -> Result<String, String> {
             out.push_str("| test | points | what it shows |\n|---|---:|---|\n");
             let part = part.trim_start_matches("of ");
             let rows = tests(files).into_iter().filter(|test| test.name.starts_with(&format!("{part}_")));
-            rows.map(|Test { name, points, sentence }| format!("| `{name}` | {points} | {sentence} |"))
+            rows.map(|Test { name, points, description }| format!("| `{name}` | {points} | {description} |"))
                 .collect()
         }
         Some(("rules", family)) => {
             out.push_str("| rule | from | |\n|---|---|---|\n");
-            let named = |id: &str| id.trim_end_matches(|c: char| c.is_ascii_digit()) == family;
-            let rules = tracecheck::rules().iter().filter(|rule| named(rule.id));
+            let is_in_family = |id: &str| id.trim_end_matches(|ch: char| ch.is_ascii_digit()) == family;
+            let rules = tracecheck::rules().iter().filter(|rule| is_in_family(rule.id));
             rules.map(|rule| format!("| `{}` | {} | {} |", rule.id, rule.lab, rule.sentence)).collect()
         }
         _ => Vec::new(),
     };
     if rows.is_empty() {
-        return Err(format!("unknown table `{what}`; expected a part or the first letter of a rule ID"));
+        return Err(format!(
+            "unknown table `{block_name}`; expected a part or the first letter of a rule ID"
+        ));
     }
     for row in rows {
         let _ = writeln!(out, "{row}");
@@ -52,7 +54,7 @@ pub fn table(what: &str, files: &Files) -> Result<String, String> {
 /// Returns one row per part, giving its test count and total points.
 fn points(tests: &[Test]) -> Vec<String> {
     let part = |test: &Test| test.name.split('_').next().unwrap_or_default().to_owned();
-    let parts = tests.chunk_by(|one, next| part(one) == part(next));
+    let parts = tests.chunk_by(|previous, next| part(previous) == part(next));
     let sum = |tests: &[Test]| tests.iter().map(|test| test.points).sum::<u32>();
     parts.map(|tests| format!("| {} | {} | {} |", part(&tests[0]), tests.len(), sum(tests))).collect()
 }
@@ -68,17 +70,17 @@ pub fn tests(files: &Files) -> Vec<Test> {
 }
 
 fn parse_tests(text: &str) -> Vec<Test> {
-    let ends = text.match_indices('\n').map(|(end, _)| end);
-    let starts = std::iter::once(0).chain(ends.clone().map(|end| end + 1));
-    starts.zip(ends).filter_map(|(start, end)| parse_test(&text[start..end], &text[end..])).collect()
+    let line_ends = text.match_indices('\n').map(|(end, _)| end);
+    let starts = std::iter::once(0).chain(line_ends.clone().map(|end| end + 1));
+    starts.zip(line_ends).filter_map(|(start, end)| parse_test(&text[start..end], &text[end..])).collect()
 }
 
 /// Parses the line with a scenario's name, and the description in the text below it.
-fn parse_test(line: &str, below: &str) -> Option<Test> {
+fn parse_test(line: &str, following_text: &str) -> Option<Test> {
     let name = line.split('"').find(|word| is_test(word))?;
     let after = line.split_once(&format!("\"{name}\""))?.1;
     let points = after.split(',').find_map(|word| word.trim().parse().ok())?;
-    Some(Test { name: name.to_owned(), points, sentence: parse_literal(below.trim_start())? })
+    Some(Test { name: name.to_owned(), points, description: parse_literal(following_text.trim_start())? })
 }
 
 /// Returns the value of the string literal at the start of `text`. The literal can span several lines using `\`
@@ -104,6 +106,7 @@ fn parse_literal(text: &str) -> Option<String> {
 pub fn is_test(word: &str) -> bool {
     let mut parts = word.splitn(3, '_');
     let lab = parts.next().is_some_and(|lab| lab.starts_with("lab") && lab.len() > 3);
-    let number = parts.next().is_some_and(|it| it.len() == 2 && it.bytes().all(|b| b.is_ascii_digit()));
+    let number =
+        parts.next().is_some_and(|digits| digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_digit()));
     lab && number && parts.next().is_some_and(|rest| !rest.is_empty())
 }

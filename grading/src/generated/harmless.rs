@@ -25,34 +25,37 @@ struct Explanation {
     function: String,
     /// The changes, as the command prints them.
     changes: Vec<String>,
-    why: String,
+    #[serde(rename = "why")]
+    reason: String,
 }
 
 impl Explanations {
     pub(super) fn load(files: &Files) -> Result<Explanations, CliError> {
         let text = files.get(PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         toml_edit::de::from_str(&text)
-            .map_err(|why| CliError::usage(format!("{PATH}: {}", why.to_string().trim_end())))
+            .map_err(|error| CliError::usage(format!("{PATH}: {}", error.to_string().trim_end())))
     }
 
     /// Returns the reason this mutant is harmless, if the file gives one.
-    pub(super) fn reason_for(&self, one: &GeneratedMutant, sources: &Sources) -> Option<&str> {
-        let change = one.key(sources.text(&one.path));
-        let is_meant =
-            |argument: &&Explanation| argument.function == one.function && argument.changes.contains(&change);
-        self.harmless.iter().find(is_meant).map(|argument| argument.why.as_str())
+    pub(super) fn reason_for(&self, generated: &GeneratedMutant, sources: &Sources) -> Option<&str> {
+        let change = generated.key(sources.text(&generated.path));
+        let is_selected = |argument: &&Explanation| {
+            argument.function == generated.function && argument.changes.contains(&change)
+        };
+        self.harmless.iter().find(is_selected).map(|argument| argument.reason.as_str())
     }
 
     /// Returns the function and change of each entry that no longer matches any of these mutants.
-    pub(super) fn stale(&self, all: &[GeneratedMutant], sources: &Sources) -> Vec<String> {
-        let known: std::collections::BTreeSet<(&str, String)> =
-            all.iter().map(|one| (one.function.as_str(), one.key(sources.text(&one.path)))).collect();
-        let named = self
-            .harmless
+    pub(super) fn stale(&self, mutants: &[GeneratedMutant], sources: &Sources) -> Vec<String> {
+        let existing: std::collections::BTreeSet<(&str, String)> = mutants
             .iter()
-            .flat_map(|one| one.changes.iter().map(move |change| (one.function.as_str(), change.clone())));
-        named
-            .filter(|named| !known.contains(named))
+            .map(|mutant| (mutant.function.as_str(), mutant.key(sources.text(&mutant.path))))
+            .collect();
+        let documented = self.harmless.iter().flat_map(|explanation| {
+            explanation.changes.iter().map(move |change| (explanation.function.as_str(), change.clone()))
+        });
+        documented
+            .filter(|entry| !existing.contains(entry))
             .map(|(function, change)| format!("{function}: {change}"))
             .collect()
     }
@@ -64,5 +67,6 @@ impl Explanations {
 /// Returns an error if the file or the solution cannot be read.
 pub fn stale_explanations(course: &crate::bench::Course) -> Result<Vec<String>, CliError> {
     let sources = Sources::read(&course.workspace.root, &course.files)?;
-    Ok(Explanations::load(&course.files)?.stale(&sources.generate(|one| one.is_student_code)?, &sources))
+    Ok(Explanations::load(&course.files)?
+        .stale(&sources.generate(|mutant| mutant.is_student_code)?, &sources))
 }

@@ -38,7 +38,7 @@ pub(super) enum Outcome {
     /// reference's.
     Survived {
         /// Number of runs with different traces.
-        differ: usize,
+        differing_runs: usize,
         /// The scenario and seed of the first such run.
         first: Option<(String, u64)>,
     },
@@ -56,18 +56,18 @@ pub(super) struct Runner<'a> {
     /// The trace hash of each of the reference's runs.
     reference: BTreeMap<(String, u64), String>,
     /// The markers of the blocks that each scenario enters.
-    reached: BTreeMap<String, BTreeSet<String>>,
+    covered_blocks: BTreeMap<String, BTreeSet<String>>,
     /// The number of mutants each scenario has caught, per function.
-    found: Mutex<BTreeMap<(String, String), usize>>,
+    kill_counts: Mutex<BTreeMap<(String, String), usize>>,
 }
 
 impl<'a> Runner<'a> {
     /// Runs the reference, and creates a runner that compares mutants with it.
     pub(super) fn new(suites: &'a [Suite], seeds: u64, full: bool) -> Result<Runner<'a>, CliError> {
         let mut reference = BTreeMap::new();
-        let mut reached = BTreeMap::new();
+        let mut covered = BTreeMap::new();
         for Suite { binary, scenarios } in suites {
-            let names = scenarios.iter().map(|one| one.name.clone()).collect();
+            let names = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
             let seeds = Seeds::UpTo(seeds);
             let traces = Traces::Failing { hashes: true };
             let request = Request { names, seeds, jobs: default_jobs(), traces };
@@ -84,16 +84,18 @@ impl<'a> Runner<'a> {
                 )));
             }
         }
-        let scenarios: Vec<(&Suite, &Listed)> =
-            suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, one))).collect();
-        let probe = |_, (suite, one): &(&Suite, &Listed)| {
-            Ok((one.name.clone(), covered_blocks(&suite.binary, &one.name, Seeds::UpTo(seeds))?))
+        let scenarios: Vec<(&Suite, &Listed)> = suites
+            .iter()
+            .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario)))
+            .collect();
+        let probe = |_, (suite, scenario): &(&Suite, &Listed)| {
+            Ok((scenario.name.clone(), covered_blocks(&suite.binary, &scenario.name, Seeds::UpTo(seeds))?))
         };
         let bar = parallel::progress_bar(scenarios.len(), "scenarios");
         parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, marks)| {
-            reached.insert(name, marks);
+            covered.insert(name, marks);
         })?;
-        Ok(Runner { suites, seeds, full, reference, reached, found: Mutex::default() })
+        Ok(Runner { suites, seeds, full, reference, covered_blocks: covered, kill_counts: Mutex::default() })
     }
 
     /// Runs one mutant until a scenario fails. If it is documented as harmless (`argued`), one seed is enough, unless
@@ -101,35 +103,40 @@ impl<'a> Runner<'a> {
     pub(super) fn run(
         &self,
         number: usize,
-        one: &GeneratedMutant,
-        argued: bool,
+        generated: &GeneratedMutant,
+        is_harmless: bool,
     ) -> Result<Outcome, CliError> {
-        let mut differ = Vec::new();
+        let mut differing_runs = Vec::new();
         for Suite { binary, scenarios } in self.suites {
             let binary = binary.with_variable(MUTANT_VAR, &number.to_string());
-            let (quick, slow) = self.prioritize(scenarios, one);
+            let (quick, slow) = self.prioritize(scenarios, generated);
             let first = self.seeds.min(IDENTICAL_SEEDS);
             let stages = [(&quick, 0..1), (&quick, 1..first), (&slow, 0..1), (&quick, first..self.seeds)];
             for (stage, (names, seeds)) in stages.into_iter().enumerate() {
-                if names.is_empty() || seeds.is_empty() || argued && stage > 0 && !self.full {
+                if names.is_empty() || seeds.is_empty() || is_harmless && stage > 0 && !self.full {
                     continue;
                 }
                 // A mutant that behaves the same for a few seeds nearly always does so for all. Lab 5 is an exception,
                 // because traces do not show disk contents.
-                if stage > 1 && differ.is_empty() && !self.full && one.lab != REAL_SERVER_PART {
+                if stage > 1 && differing_runs.is_empty() && !self.full && generated.lab != REAL_SERVER_PART {
                     break;
                 }
-                if let Some(finding) = self.run_stage(&binary, names, seeds, &mut differ)? {
+                if let Some(finding) = self.run_stage(&binary, names, seeds, &mut differing_runs)? {
                     if !finding.kills() {
                         return Ok(Outcome::NotJudged(Box::new(finding)));
                     }
-                    let mut found = self.found.lock().expect("counting does not panic");
-                    *found.entry((one.function.clone(), finding.scenario.clone())).or_default() += 1;
+                    let mut kill_counts = self.kill_counts.lock().expect("counting does not panic");
+                    *kill_counts
+                        .entry((generated.function.clone(), finding.scenario.clone()))
+                        .or_default() += 1;
                     return Ok(Outcome::Killed(Box::new(finding)));
                 }
             }
         }
-        Ok(Outcome::Survived { differ: differ.len(), first: differ.into_iter().next() })
+        Ok(Outcome::Survived {
+            differing_runs: differing_runs.len(),
+            first: differing_runs.into_iter().next(),
+        })
     }
 
     /// Runs these scenarios with these seeds until one fails, and records the runs whose traces differ.
@@ -138,7 +145,7 @@ impl<'a> Runner<'a> {
         binary: &Binary,
         names: &[String],
         seeds: Range<u64>,
-        differ: &mut Vec<(String, u64)>,
+        differing_runs: &mut Vec<(String, u64)>,
     ) -> Result<Option<Finding>, CliError> {
         let request = Request {
             names: names.to_vec(),
@@ -148,7 +155,7 @@ impl<'a> Runner<'a> {
         };
         let mut finding = None;
         let mut last = None;
-        let ended = binary.run_while(&request, Some(RUN_TIMEOUT), |line| {
+        let termination = binary.run_while(&request, Some(RUN_TIMEOUT), |line| {
             let Some(line) = line else { return false };
             last = Some((line.scenario.clone(), line.seed));
             if line.verdict != RunVerdict::Pass {
@@ -156,19 +163,19 @@ impl<'a> Runner<'a> {
                 return false;
             }
             if self.differs(&line) {
-                differ.push((line.scenario, line.seed));
+                differing_runs.push((line.scenario, line.seed));
             }
             true
         })?;
-        let broken_off = |seen| {
+        let aborted_finding = |observation| {
             let (scenario, seed) = next_run(names, &seeds, last.as_ref());
-            Finding { scenario, seeds: seed + 1, seen, report: None }
+            Finding { scenario, seeds: seed + 1, observation, report: None }
         };
-        Ok(match (finding, ended) {
+        Ok(match (finding, termination) {
             (Some(finding), _) => Some(finding),
             (None, Termination::Finished) => None,
-            (None, Termination::Crashed(sentence)) => Some(broken_off(Observation::Died(sentence))),
-            (None, Termination::Stopped) => Some(broken_off(Observation::NotJudged(format!(
+            (None, Termination::Crashed(message)) => Some(aborted_finding(Observation::Died(message))),
+            (None, Termination::Stopped) => Some(aborted_finding(Observation::NotJudged(format!(
                 "no verdict within {} s",
                 RUN_TIMEOUT.as_secs()
             )))),
@@ -177,23 +184,33 @@ impl<'a> Runner<'a> {
 
     fn differs(&self, line: &RunLine) -> bool {
         let Some(hash) = &line.hash else { return false };
-        self.reference.get(&(line.scenario.clone(), line.seed)).is_some_and(|own| own != hash)
+        self.reference
+            .get(&(line.scenario.clone(), line.seed))
+            .is_some_and(|reference_hash| reference_hash != hash)
     }
 
     /// Returns the fast scenarios, most promising first, and the slow ones.
-    fn prioritize(&self, scenarios: &[Listed], one: &GeneratedMutant) -> (Vec<String>, Vec<String>) {
-        let found = self.found.lock().expect("counting does not panic");
-        let count = |name: &str| found.get(&(one.function.clone(), name.to_owned())).copied().unwrap_or(0);
+    fn prioritize(&self, scenarios: &[Listed], generated: &GeneratedMutant) -> (Vec<String>, Vec<String>) {
+        let kill_counts = self.kill_counts.lock().expect("counting does not panic");
+        let count = |name: &str| {
+            kill_counts.get(&(generated.function.clone(), name.to_owned())).copied().unwrap_or(0)
+        };
         // Until a run enters the changed block, a mutant behaves like the reference.
-        let reaches = |scenario: &&Listed| {
+        let reaches_change = |scenario: &&Listed| {
             // Real servers run as separate programs, which do not contain the mutants.
-            (scenario.part != REAL_SERVER_PART || one.lab == REAL_SERVER_PART)
-                && self.reached.get(&scenario.name).is_some_and(|marks| marks.contains(&one.block))
+            (scenario.part != REAL_SERVER_PART || generated.lab == REAL_SERVER_PART)
+                && self
+                    .covered_blocks
+                    .get(&scenario.name)
+                    .is_some_and(|marks| marks.contains(&generated.block))
         };
         let (slow, mut quick): (Vec<&Listed>, Vec<&Listed>) =
-            scenarios.iter().filter(reaches).partition(|one| attempt::is_slow(one));
-        quick.sort_by_key(|scenario| (std::cmp::Reverse(count(&scenario.name)), scenario.part != one.lab));
-        let names = |all: Vec<&Listed>| all.into_iter().map(|one| one.name.clone()).collect();
+            scenarios.iter().filter(reaches_change).partition(|scenario| attempt::is_slow(scenario));
+        quick.sort_by_key(|scenario| {
+            (std::cmp::Reverse(count(&scenario.name)), scenario.part != generated.lab)
+        });
+        let names =
+            |scenarios: Vec<&Listed>| scenarios.into_iter().map(|scenario| scenario.name.clone()).collect();
         (names(quick), names(slow))
     }
 }
@@ -204,6 +221,6 @@ fn next_run(names: &[String], seeds: &Range<u64>, last: Option<&(String, u64)>) 
     if seed + 1 < seeds.end {
         return (scenario.clone(), seed + 1);
     }
-    let place = names.iter().position(|name| name == scenario).map_or(0, |place| place + 1);
-    (names.get(place).unwrap_or(scenario).clone(), seeds.start)
+    let index = names.iter().position(|name| name == scenario).map_or(0, |index| index + 1);
+    (names.get(index).unwrap_or(scenario).clone(), seeds.start)
 }

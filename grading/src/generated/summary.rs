@@ -17,7 +17,8 @@ const PATH: &str = "grading/generated.json";
 /// The results for the mutants of one part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
-    found: u32,
+    #[serde(rename = "found")]
+    caught: u32,
     harmless: u32,
     missed: u32,
     /// The commit that was tested.
@@ -41,7 +42,7 @@ impl Summary {
     /// Returns an error if the file cannot be parsed.
     pub fn load(files: &Files) -> Result<Summary, CliError> {
         let Some(bytes) = files.get(PATH) else { return Ok(Summary::default()) };
-        serde_json::from_slice(bytes).map_err(|why| CliError::usage(format!("{PATH}: {why}")))
+        serde_json::from_slice(bytes).map_err(|error| CliError::usage(format!("{PATH}: {error}")))
     }
 
     /// Replaces the results of the parts in the command's output, and stores the summary.
@@ -49,29 +50,34 @@ impl Summary {
     /// # Errors
     /// Returns an error if the file is not the command's output, or if the summary cannot be written.
     pub fn import(root: &Path, file: &Path) -> Result<Summary, CliError> {
-        let wrong = |what: String| {
+        let format_error = |problem: String| {
             CliError::usage(format!(
-                "{} is not the output of `cargo kit generated --format json`: {what}",
+                "{} is not the output of `cargo kit generated --format json`: {problem}",
                 file.display()
             ))
         };
-        let text = std::fs::read_to_string(file).map_err(|why| wrong(why.to_string()))?;
+        let text = std::fs::read_to_string(file).map_err(|error| format_error(error.to_string()))?;
         let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
         let mut parts = BTreeMap::new();
         for line in text.lines().filter(|line| line.starts_with('{')) {
-            let one: Value = serde_json::from_str(line).map_err(|why| wrong(why.to_string()))?;
+            let record: Value =
+                serde_json::from_str(line).map_err(|error| format_error(error.to_string()))?;
             let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let counts = parts
-                .entry(word(&one["lab"]))
+                .entry(word(&record["lab"]))
                 .or_insert_with(|| Counts { commit: commit.clone(), ..Counts::default() });
-            match (one["outcome"]["verdict"].as_str(), one["outcome"]["harmless"].as_str()) {
-                (Some("killed"), _) => counts.found += 1,
+            match (record["outcome"]["verdict"].as_str(), record["outcome"]["harmless"].as_str()) {
+                (Some("killed"), _) => counts.caught += 1,
                 (Some("survived"), Some(_)) => counts.harmless += 1,
                 (Some(_), _) => {
                     counts.missed += 1;
-                    counts.survivors.push(format!("`{}`: {}", word(&one["function"]), word(&one["change"])));
+                    counts.survivors.push(format!(
+                        "`{}`: {}",
+                        word(&record["function"]),
+                        word(&record["change"])
+                    ));
                 }
-                (None, _) => return Err(wrong("a line has no outcome".to_owned())),
+                (None, _) => return Err(format_error("a line has no outcome".to_owned())),
             }
         }
         let stored = std::fs::read(root.join(PATH)).map(|bytes| (PATH.to_owned(), bytes));
@@ -79,7 +85,7 @@ impl Summary {
         summary.parts.extend(parts);
         let text = serde_json::to_string_pretty(&summary).unwrap_or_default() + "\n";
         std::fs::write(root.join(PATH), text)
-            .map_err(|why| CliError::failed(format!("cannot write {PATH}: {why}")))?;
+            .map_err(|error| CliError::failed(format!("cannot write {PATH}: {error}")))?;
         Ok(summary)
     }
 
@@ -95,10 +101,10 @@ impl Summary {
              tests should catch all the others.\n\n| part | caught | harmless | missed | share caught | commit |\n\
              |---|---:|---:|---:|---:|---|\n",
         );
-        for (part, Counts { found, harmless, missed, commit, .. }) in &self.parts {
+        for (part, Counts { caught, harmless, missed, commit, .. }) in &self.parts {
             // Rounded down, so that a part that misses a target does not appear to reach it.
-            let share = f64::from(1_000 * found / (found + missed).max(1)) / 10.0;
-            let _ = writeln!(out, "| {part} | {found} | {harmless} | {missed} | {share:.1} % | {commit} |");
+            let share = f64::from(1_000 * caught / (caught + missed).max(1)) / 10.0;
+            let _ = writeln!(out, "| {part} | {caught} | {harmless} | {missed} | {share:.1} % | {commit} |");
         }
         if self.parts.values().any(|counts| counts.missed > 0) {
             let _ = writeln!(out, "\nThe missed bugs are listed in `{PATH}`.");

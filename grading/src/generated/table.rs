@@ -9,24 +9,24 @@ use std::fmt::Write;
 
 /// Returns one mutant's result as a line of JSON.
 pub(super) fn json(
-    one: &GeneratedMutant,
+    generated: &GeneratedMutant,
     outcome: &Outcome,
     sources: &Sources,
     arguments: &Explanations,
 ) -> String {
-    let text = sources.text(&one.path);
-    let finding = |finding: &Finding| json!({ "scenario": finding.scenario, "seeds": finding.seeds, "by": finding.label(), "sentence": finding.sentence() });
-    let came = match outcome {
-        Outcome::Killed(by) => json!({ "verdict": "killed", "finding": finding(by) }),
-        Outcome::NotJudged(by) => json!({ "verdict": "not-judged", "finding": finding(by) }),
-        Outcome::Survived { differ, first } => {
-            json!({ "verdict": "survived", "differ": differ, "first": first, "harmless": arguments.reason_for(one, sources) })
+    let text = sources.text(&generated.path);
+    let finding = |finding: &Finding| json!({ "scenario": finding.scenario, "seeds": finding.seeds, "by": finding.label(), "sentence": finding.message() });
+    let outcome_json = match outcome {
+        Outcome::Killed(cause) => json!({ "verdict": "killed", "finding": finding(cause) }),
+        Outcome::NotJudged(cause) => json!({ "verdict": "not-judged", "finding": finding(cause) }),
+        Outcome::Survived { differing_runs, first } => {
+            json!({ "verdict": "survived", "differ": differing_runs, "first": first, "harmless": arguments.reason_for(generated, sources) })
         }
     };
     json!({
-        "file": one.path, "line": one.mutant.line, "function": one.function, "lab": one.lab, "kind": one.mutant.kind.name(),
-        "change": one.mutant.sentence(text), "from": one.mutant.at.start, "to": one.mutant.at.end, "new": one.mutant.new,
-        "outcome": came,
+        "file": generated.path, "line": generated.mutant.line, "function": generated.function, "lab": generated.lab, "kind": generated.mutant.kind.name(),
+        "change": generated.mutant.sentence(text), "from": generated.mutant.at.start, "to": generated.mutant.at.end, "new": generated.mutant.new,
+        "outcome": outcome_json,
     })
     .to_string()
 }
@@ -45,23 +45,23 @@ pub(super) fn render_text(
 ) -> String {
     let mut out = String::new();
     let mut missed = String::new();
-    let by_part: Key = |one| one.lab.clone();
-    let by_kind: Key = |one| one.mutant.kind.name().to_owned();
-    let places: Vec<usize> = rows
+    let by_part: Key = |mutant| mutant.lab.clone();
+    let by_kind: Key = |mutant| mutant.mutant.kind.name().to_owned();
+    let columns: Vec<usize> = rows
         .iter()
-        .map(|(one, outcome)| match outcome {
+        .map(|(generated, outcome)| match outcome {
             Outcome::Killed(_) => 1,
-            Outcome::Survived { .. } if arguments.reason_for(one, sources).is_some() => 2,
+            Outcome::Survived { .. } if arguments.reason_for(generated, sources).is_some() => 2,
             Outcome::Survived { .. } => 3,
             Outcome::NotJudged(_) => 4,
         })
         .collect();
     for (title, key) in [("part", by_part), ("change", by_kind)] {
         let mut groups: BTreeMap<String, [usize; 5]> = BTreeMap::new();
-        for ((one, _), place) in rows.iter().zip(&places) {
-            let counts = groups.entry(key(one)).or_default();
+        for ((generated, _), column) in rows.iter().zip(&columns) {
+            let counts = groups.entry(key(generated)).or_default();
             counts[0] += 1;
-            counts[*place] += 1;
+            counts[*column] += 1;
         }
         let line = |name: &str, cells: [String; 5]| {
             let cells = cells.map(|cell| format!(" {cell:>10}")).concat();
@@ -73,14 +73,18 @@ pub(super) fn render_text(
             .for_each(|(name, counts)| out.push_str(&line(name, counts.map(|count| count.to_string()))));
         out.push('\n');
     }
-    for ((one, outcome), _) in rows.iter().zip(&places).filter(|(_, place)| **place == 3) {
+    for ((generated, outcome), _) in rows.iter().zip(&columns).filter(|(_, column)| **column == 3) {
         let Outcome::Survived { first, .. } = outcome else { continue };
-        let seen = match first {
+        let traces = match first {
             Some((scenario, seed)) => format!("different trace in {scenario}, seed {seed}"),
             None => "identical traces".to_owned(),
         };
-        let sentence = one.mutant.sentence(sources.text(&one.path));
-        let _ = writeln!(missed, "{}:{} {}: {sentence} ({seen})", one.path, one.mutant.line, one.function);
+        let message = generated.mutant.sentence(sources.text(&generated.path));
+        let _ = writeln!(
+            missed,
+            "{}:{} {}: {message} ({traces})",
+            generated.path, generated.mutant.line, generated.function
+        );
     }
     out + &missed
 }

@@ -92,8 +92,8 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
         for (text, new) in texts.into_iter().filter(|(text, new)| text.old.as_ref() != Some(new)) {
             if arguments.check {
                 println!("{}", difference(&text, &new));
-            } else if let Err(why) = write(root, &text, &new) {
-                failed.get_or_insert(why);
+            } else if let Err(error) = write(root, &text, &new) {
+                failed.get_or_insert(error);
             }
             changed.push(text.name);
         }
@@ -103,8 +103,8 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
 
 /// Returns the requested mutants; without `--only`, those that have a report.
 fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<Mutant>, CliError> {
-    let all = corpus::mutants(files)?;
-    let mut mutants = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
+    let mutants = corpus::mutants(files)?;
+    let mut mutants = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?;
     if arguments.only.is_empty() {
         mutants.retain(|mutant| !existing_reports(files, &mutant.id).is_empty());
     }
@@ -114,9 +114,9 @@ fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<M
             mutant.id
         )));
     }
-    let without =
+    let without_report =
         mutants.iter().find(|mutant| arguments.check && existing_reports(files, &mutant.id).is_empty());
-    match (without, mutants.is_empty()) {
+    match (without_report, mutants.is_empty()) {
         (Some(mutant), _) => Err(CliError::usage(format!(
             "{REPORTS} has no report for {id}; create it with `cargo kit reports --only {id}`",
             id = mutant.id
@@ -158,7 +158,7 @@ fn selected_reports(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> V
 
 /// Returns the first lines of a report, which describe the bug. Students do not see them.
 pub fn header(mutant: &Mutant) -> String {
-    let text = format!("{} ({})", mutant.sentence, mutant.paper);
+    let text = format!("{} ({})", mutant.description, mutant.paper);
     let options = textwrap::Options::new(80).initial_indent("# ").subsequent_indent("# ");
     format!("# {}\n{}\n", mutant.id, textwrap::fill(&text, options))
 }
@@ -197,19 +197,20 @@ fn build(tree: &Mutex<Tree<'_>>, job: usize, mutant: &Mutant) -> Result<Vec<Suit
 }
 
 /// Returns the report of the selected run.
-fn report(suites: &[Suite], mutant: &Mutant, which: RunSelector<'_>) -> Result<String, CliError> {
-    let all = suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, &*one.name)));
-    let (asked, seeds) = match which {
+fn report(suites: &[Suite], mutant: &Mutant, selector: RunSelector<'_>) -> Result<String, CliError> {
+    let scenarios =
+        suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, &*scenario.name)));
+    let (requested, seeds) = match selector {
         RunSelector::Run(name, seed) => (Some(name), Seeds::Only(seed)),
         RunSelector::Scenario(name) => (Some(name), Seeds::UntilFailure(MAX_SEEDS)),
         RunSelector::First => (None, Seeds::UntilFailure(MAX_SEEDS)),
     };
-    for (suite, name) in all.filter(|(_, name)| asked.is_none_or(|asked| *name == asked)) {
+    for (suite, name) in scenarios.filter(|(_, name)| requested.is_none_or(|requested| *name == requested)) {
         if let Some(text) = first_failure_report(suite, name, seeds)? {
             return Ok(text);
         }
     }
-    match which {
+    match selector {
         RunSelector::Run(name, seed) => Ok(format!("{name} no longer fails with seed {seed}\n")),
         RunSelector::Scenario(name) => Err(CliError::failed(format!(
             "{name} does not fail with {}; delete its report, or choose another scenario",
@@ -227,7 +228,7 @@ fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Optio
     let timeout = Limits::new(MAX_SEEDS, 1).per_run;
     match suite.binary.run_within(&request, Some(timeout), |line| lines.push(line))? {
         Termination::Finished => {}
-        Termination::Crashed(sentence) => return Ok(Some(format!("{name}: {sentence}\n"))),
+        Termination::Crashed(message) => return Ok(Some(format!("{name}: {message}\n"))),
         Termination::Stopped => {
             return Err(CliError::failed(format!(
                 "{name} timed out without a verdict; the machine may be busy"
@@ -247,20 +248,20 @@ fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Optio
 fn write(root: &Path, text: &ReportFile, new: &str) -> Result<(), CliError> {
     let folder = root.join(REPORTS);
     let path = folder.join(format!("{}.txt", text.name));
-    let written = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, new));
-    written.map_err(|why| CliError::failed(format!("cannot write {}: {why}", path.display())))
+    let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, new));
+    result.map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))
 }
 
 /// Returns the lines that differ, omitting the common prefix and suffix of the two texts.
 fn difference(text: &ReportFile, new: &str) -> String {
     let old: Vec<&str> = text.old.as_deref().unwrap_or_default().lines().collect();
     let new: Vec<&str> = new.lines().collect();
-    let same = old.iter().zip(&new).take_while(|(one, other)| one == other).count();
-    let tail = old[same..].iter().rev().zip(new[same..].iter().rev());
-    let tail = tail.take_while(|(one, other)| one == other).count();
+    let common = old.iter().zip(&new).take_while(|(left, other)| left == other).count();
+    let tail = old[common..].iter().rev().zip(new[common..].iter().rev());
+    let tail = tail.take_while(|(left, other)| left == other).count();
     let side = |sign: char, lines: &[&str]| {
-        let lines = lines[same..lines.len() - tail].iter();
+        let lines = lines[common..lines.len() - tail].iter();
         lines.map(|line| format!("\n{sign} {line}")).collect::<String>()
     };
-    format!("{}, from line {}:{}{}", text.name, same + 1, side('-', &old), side('+', &new))
+    format!("{}, from line {}:{}{}", text.name, common + 1, side('-', &old), side('+', &new))
 }

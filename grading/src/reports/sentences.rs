@@ -17,12 +17,12 @@ const MAX_PLACEHOLDER_CHARS: usize = 250;
 
 pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
     let text = tracecheck::text::read(file)
-        .map_err(|why| CliError::usage(format!("cannot read {}: {why}", file.display())))?;
+        .map_err(|error| CliError::usage(format!("cannot read {}: {error}", file.display())))?;
     let mut reports = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
-        let line: Line = serde_json::from_str(line).map_err(|why| {
+        let line: Line = serde_json::from_str(line).map_err(|error| {
             CliError::usage(format!(
-                "{} is not the output of `cargo kit mutants --full --format json`: line {number}: {why}",
+                "{} is not the output of `cargo kit mutants --full --format json`: line {number}: {error}",
                 file.display()
             ))
         })?;
@@ -31,10 +31,10 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
             reports.extend(line.findings.iter().filter_map(report));
         }
     }
-    let (count, unmet) = untriggered_messages(files, &reports).map_err(CliError::failed)?;
-    unmet.iter().for_each(|sentence| println!("{sentence}"));
-    eprintln!("{} of {count} messages did not appear in any report.", unmet.len());
-    Ok(if unmet.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    let (count, untriggered) = untriggered_messages(files, &reports).map_err(CliError::failed)?;
+    untriggered.iter().for_each(|message| println!("{message}"));
+    eprintln!("{} of {count} messages did not appear in any report.", untriggered.len());
+    Ok(if untriggered.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Returns the number of messages in the scenarios, and the messages that appear in none of these reports, each with
@@ -44,7 +44,7 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
 /// Returns an error if a source file is not valid Rust.
 pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
     let mut count = 0;
-    let mut unmet = Vec::new();
+    let mut untriggered = Vec::new();
     let scenarios = |path: &str| {
         (path.contains("/tests/labs/")
             || ["labs/monitors/", "labs/adversary/"].iter().any(|kit| path.starts_with(kit)))
@@ -53,21 +53,21 @@ pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize,
     for (path, source) in files.iter().filter(|(path, _)| scenarios(path) && !KIT_ONLY.contains(&&***path)) {
         let source: TokenStream = String::from_utf8_lossy(source)
             .parse()
-            .map_err(|why| format!("{path} is not valid Rust: {why}"))?;
-        let mut sentences = Vec::new();
-        collect(source, &mut sentences);
-        count += sentences.len();
-        sentences.retain(|sentence| {
-            let sentence = one_line(sentence);
-            !reports.iter().any(|report| occurs_in(report, &pieces(&sentence)))
+            .map_err(|error| format!("{path} is not valid Rust: {error}"))?;
+        let mut messages = Vec::new();
+        collect(source, &mut messages);
+        count += messages.len();
+        messages.retain(|message| {
+            let message = one_line(message);
+            !reports.iter().any(|report| occurs_in(report, &pieces(&message)))
         });
-        unmet.extend(sentences.into_iter().map(|sentence| format!("{path}: {sentence}")));
+        untriggered.extend(messages.into_iter().map(|message| format!("{path}: {message}")));
     }
-    Ok((count, unmet))
+    Ok((count, untriggered))
 }
 
 /// Collects the messages of every function that calls `unmet`.
-fn collect(tokens: TokenStream, sentences: &mut Vec<String>) {
+fn collect(tokens: TokenStream, messages: &mut Vec<String>) {
     let mut in_function = false;
     for token in tokens {
         match token {
@@ -77,13 +77,13 @@ fn collect(tokens: TokenStream, sentences: &mut Vec<String>) {
                     let mut names = Vec::new();
                     let mut strings = Vec::new();
                     flatten(group.stream(), &mut names, &mut strings);
-                    let is_sentence =
+                    let is_message =
                         |text: &String| text.ends_with('.') && text.split_whitespace().count() >= 4;
                     if names.iter().any(|name| name == "unmet") {
-                        sentences.extend(strings.into_iter().filter(is_sentence));
+                        messages.extend(strings.into_iter().filter(is_message));
                     }
                 } else {
-                    collect(group.stream(), sentences);
+                    collect(group.stream(), messages);
                 }
             }
             _ => {}
@@ -98,7 +98,9 @@ fn flatten(tokens: TokenStream, names: &mut Vec<String>, strings: &mut Vec<Strin
             TokenTree::Group(group) => flatten(group.stream(), names, strings),
             TokenTree::Ident(name) => names.push(name.to_string()),
             TokenTree::Literal(literal) => {
-                strings.extend(syn::parse_str::<syn::LitStr>(&literal.to_string()).map(|it| it.value()));
+                strings.extend(
+                    syn::parse_str::<syn::LitStr>(&literal.to_string()).map(|literal| literal.value()),
+                );
             }
             TokenTree::Punct(_) => {}
         }
@@ -106,9 +108,9 @@ fn flatten(tokens: TokenStream, names: &mut Vec<String>, strings: &mut Vec<Strin
 }
 
 /// Returns the fixed parts of a message, without the placeholders.
-fn pieces(sentence: &str) -> Vec<&str> {
-    let sentence = sentence.strip_suffix('.').unwrap_or(sentence);
-    let pieces = sentence.split('{').enumerate().map(|(place, part)| match place {
+fn pieces(message: &str) -> Vec<&str> {
+    let message = message.strip_suffix('.').unwrap_or(message);
+    let pieces = message.split('{').enumerate().map(|(index, part)| match index {
         0 => part,
         _ => part.split_once('}').map_or("", |(_, rest)| rest),
     });
@@ -117,11 +119,11 @@ fn pieces(sentence: &str) -> Vec<&str> {
 
 fn occurs_in(text: &str, pieces: &[&str]) -> bool {
     let Some((first, rest)) = pieces.split_first() else { return true };
-    text.match_indices(first).any(|(at, _)| {
-        let mut after = &text[at + first.len()..];
+    text.match_indices(first).any(|(offset, _)| {
+        let mut after = &text[offset + first.len()..];
         rest.iter().all(|piece| match after.find(piece) {
-            Some(at) if at <= MAX_PLACEHOLDER_CHARS => {
-                after = &after[at + piece.len()..];
+            Some(offset) if offset <= MAX_PLACEHOLDER_CHARS => {
+                after = &after[offset + piece.len()..];
                 true
             }
             _ => false,

@@ -15,37 +15,48 @@ use std::path::Path;
 /// # Errors
 /// Returns an error if the file is not output from these commands, or has results for mutants or variants that do not
 /// exist.
-pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result<(), CliError> {
+pub fn lines(
+    course: &Course,
+    file: &Path,
+    results_by_package: &mut ResultsByPackage,
+) -> Result<(), CliError> {
     let mutants = corpus::mutants(&course.files)?;
     let variants = corpus::variants(&course.files)?;
     let mut origins = BTreeMap::new();
     let mut points = BTreeMap::new();
     for (number, line) in (1..).zip(read(file)?.lines()) {
-        let wrong = |why: &str| {
-            wrong_format_error(file, "cargo kit … --format json", &format!("line {number}: {why}"))
+        let format_error = |reason: &str| {
+            wrong_format_error(file, "cargo kit … --format json", &format!("line {number}: {reason}"))
         };
         let origin = |package: &String| {
-            origins.get(package).ok_or_else(|| wrong("missing header line before the results"))
+            origins.get(package).ok_or_else(|| format_error("missing header line before the results"))
         };
-        let gone = |id: &str| wrong(&format!("{id} is not in grading/mutants or grading/variants"));
-        match serde_json::from_str(line).map_err(|why| wrong(&why.to_string()))? {
-            Line::Matrix(head) | Line::Variants(head) => {
-                if head.command.contains("--scenario") {
-                    return Err(wrong("it covers only some scenarios; run the command without --scenario"));
+        let unknown_id =
+            |id: &str| format_error(&format!("{id} is not in grading/mutants or grading/variants"));
+        match serde_json::from_str(line).map_err(|error| format_error(&error.to_string()))? {
+            Line::Matrix(header) | Line::Variants(header) => {
+                if header.command.contains("--scenario") {
+                    return Err(format_error(
+                        "it covers only some scenarios; run the command without --scenario",
+                    ));
                 }
-                let origin = Origin::new(&course.workspace.root, head.command, head.commit.as_deref());
-                origins.insert(head.package, origin);
-                points.extend(head.points);
+                let origin = Origin::new(&course.workspace.root, header.command, header.commit.as_deref());
+                origins.insert(header.package, origin);
+                points.extend(header.points);
             }
             Line::Mutant(line) => {
-                let mutant = mutants.iter().find(|one| one.id == line.id).ok_or_else(|| gone(&line.id))?;
-                let results = &mut all.entry(line.package.clone()).or_default().mutants;
+                let mutant =
+                    mutants.iter().find(|mutant| mutant.id == line.id).ok_or_else(|| unknown_id(&line.id))?;
+                let results = &mut results_by_package.entry(line.package.clone()).or_default().mutants;
                 let result = MutantResult::new(&line, mutant).with_costs(&line, &points);
                 replace(results, origin(&line.package)?, result);
             }
             Line::Variant(line) => {
-                let variant = variants.iter().find(|one| one.id == line.id).ok_or_else(|| gone(&line.id))?;
-                let results = &mut all.entry(line.package.clone()).or_default().variants;
+                let variant = variants
+                    .iter()
+                    .find(|variant| variant.id == line.id)
+                    .ok_or_else(|| unknown_id(&line.id))?;
+                let results = &mut results_by_package.entry(line.package.clone()).or_default().variants;
                 replace(results, origin(&line.package)?, VariantResult::new(&line, variant));
             }
             Line::End { .. } => {}
@@ -58,11 +69,12 @@ pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result
 ///
 /// # Errors
 /// Returns an error if the file is not a soak report, or names a scenario that does not exist.
-pub fn soak(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result<(), CliError> {
-    let wrong = |why: &str| wrong_format_error(file, "cargo labs soak --format json", why);
-    let report: Report = serde_json::from_str(&read(file)?).map_err(|why| wrong(&why.to_string()))?;
+pub fn soak(course: &Course, file: &Path, results_by_package: &mut ResultsByPackage) -> Result<(), CliError> {
+    let format_error = |reason: &str| wrong_format_error(file, "cargo labs soak --format json", reason);
+    let report: Report =
+        serde_json::from_str(&read(file)?).map_err(|error| format_error(&error.to_string()))?;
     if report.soak_report != FORMAT_VERSION {
-        return Err(wrong("it was written by a different version"));
+        return Err(format_error("it was written by a different version"));
     }
     let labs: String = report.labs.iter().map(|lab| format!(" {lab}")).collect();
     let from = if report.from == 0 { String::new() } else { format!(" --from {}", report.from) };
@@ -70,10 +82,14 @@ pub fn soak(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result<
     let origin = Origin::new(&course.workspace.root, command, report.commit.as_deref());
     for totals in report.scenarios {
         let package = package_of(&course.files, &totals.name)
-            .ok_or_else(|| wrong(&format!("unknown scenario {}", totals.name)))?;
+            .ok_or_else(|| format_error(&format!("unknown scenario {}", totals.name)))?;
         let failures = report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
         let failures = failures.map(|failing| failing.replay.clone()).collect();
-        replace(&mut all.entry(package).or_default().soak, &origin, SoakResult { totals, failures });
+        replace(
+            &mut results_by_package.entry(package).or_default().soak,
+            &origin,
+            SoakResult { totals, failures },
+        );
     }
     Ok(())
 }
@@ -89,9 +105,9 @@ fn package_of(files: &Files, scenario: &str) -> Option<String> {
 
 fn read(file: &Path) -> Result<String, CliError> {
     tracecheck::text::read(file)
-        .map_err(|why| CliError::usage(format!("cannot read {}: {why}", file.display())))
+        .map_err(|error| CliError::usage(format!("cannot read {}: {error}", file.display())))
 }
 
-fn wrong_format_error(file: &Path, command: &str, why: &str) -> CliError {
-    CliError::usage(format!("{} is not the output of `{command}`: {why}", file.display()))
+fn wrong_format_error(file: &Path, command: &str, reason: &str) -> CliError {
+    CliError::usage(format!("{} is not the output of `{command}`: {reason}", file.display()))
 }

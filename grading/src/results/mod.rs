@@ -72,15 +72,16 @@ pub struct MutantResult {
     /// Its id.
     pub id: String,
     /// A one-sentence description of the bug.
-    pub mistake: String,
+    #[serde(rename = "mistake")]
+    pub description: String,
     /// The verdict.
     pub verdict: MutantVerdict,
     /// Number of seeds tried until a scenario failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seeds: Option<u64>,
     /// What detected it and in how many scenarios: rules, or `scenario` for one of the scenario's own expectations.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub named: BTreeMap<String, usize>,
+    #[serde(rename = "named", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub detected_by: BTreeMap<String, usize>,
     /// Up to three failing scenarios: the ones that needed the fewest seeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<String>,
@@ -102,10 +103,10 @@ impl MutantResult {
         failed.sort_by_key(|finding| finding.seeds);
         MutantResult {
             id: line.id.clone(),
-            mistake: mutant.sentence.clone(),
+            description: mutant.description.clone(),
             verdict: line.verdict,
             seeds: line.seeds,
-            named: line.detected_by().into_iter().collect(),
+            detected_by: line.detected_by().into_iter().collect(),
             scenarios: failed.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
             equivalent: mutant.equivalent.clone(),
             unexpected: !line.as_expected,
@@ -115,7 +116,7 @@ impl MutantResult {
 
     /// Adds the points that the mutant costs, given the points of each scenario.
     pub fn with_costs(mut self, line: &MutantLine, points: &BTreeMap<String, u32>) -> MutantResult {
-        for Finding { scenario, .. } in line.findings.iter().filter(|one| one.kills()) {
+        for Finding { scenario, .. } in line.findings.iter().filter(|finding| finding.kills()) {
             if let Some((points, (part, _))) = points.get(scenario).zip(scenario.split_once('_')) {
                 *self.costs.entry(part.to_owned()).or_default() += points;
             }
@@ -151,7 +152,7 @@ impl VariantResult {
             verdict: line.verdict,
             seeds: line.seeds,
             runs: line.runs,
-            difference: variant.sentence.clone(),
+            difference: variant.description.clone(),
             failed: failed.map(|finding| finding.scenario.clone()).collect(),
         }
     }
@@ -193,17 +194,17 @@ impl Named for SoakResult {
 }
 
 /// Removes the results that are no longer `wanted`.
-fn retain_results<T: Named>(batches: &mut Vec<Batch<T>>, wanted: impl Fn(&str) -> bool) {
-    batches.iter_mut().for_each(|batch| batch.results.retain(|result| wanted(result.name())));
+fn retain_results<T: Named>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&str) -> bool) {
+    batches.iter_mut().for_each(|batch| batch.results.retain(|result| keep(result.name())));
     batches.retain(|batch| !batch.results.is_empty());
 }
 
 /// Removes the results for mutants and variants whose files were deleted.
-pub fn drop_deleted(files: &Files, all: &mut ResultsByPackage) {
-    let there = |folder: &str, id: &str| files.contains_key(&format!("{folder}/{id}.toml"));
-    for results in all.values_mut() {
-        retain_results(&mut results.mutants, |id| there(MUTANTS, id));
-        retain_results(&mut results.variants, |id| there(VARIANTS, id));
+pub fn drop_deleted(files: &Files, results_by_package: &mut ResultsByPackage) {
+    let exists = |folder: &str, id: &str| files.contains_key(&format!("{folder}/{id}.toml"));
+    for results in results_by_package.values_mut() {
+        retain_results(&mut results.mutants, |id| exists(MUTANTS, id));
+        retain_results(&mut results.variants, |id| exists(VARIANTS, id));
     }
 }
 
@@ -227,20 +228,19 @@ pub fn load(files: &Files) -> Result<ResultsByPackage, CliError> {
     let results = files.iter().filter_map(|(path, bytes)| {
         let package = path.strip_prefix(RESULTS)?.strip_prefix('/')?.strip_suffix(".json")?;
         let results = serde_json::from_slice(bytes)
-            .map_err(|why| CliError::usage(format!("{path} does not contain results: {why}")));
+            .map_err(|error| CliError::usage(format!("{path} does not contain results: {error}")));
         Some(results.map(|results| (package.to_owned(), results)))
     });
     results.collect()
 }
 
 /// Writes the results of every package.
-pub fn save(root: &Path, all: &ResultsByPackage) -> Result<(), CliError> {
+pub fn save(root: &Path, results_by_package: &ResultsByPackage) -> Result<(), CliError> {
     let folder = root.join(RESULTS);
-    for (package, results) in all {
+    for (package, results) in results_by_package {
         let path = folder.join(format!("{package}.json"));
-        let written =
-            std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, results.to_json()));
-        written.map_err(|why| CliError::failed(format!("cannot write {}: {why}", path.display())))?;
+        let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, results.to_json()));
+        result.map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))?;
     }
     Ok(())
 }

@@ -74,10 +74,10 @@ pub fn run(tests: Vec<Test>) -> ExitCode {
 /// # Panics
 /// Panics after [`TIMEOUT`].
 #[track_caller]
-pub fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+pub fn wait_until(condition: &str, mut is_done: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !is_done() {
-        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}, waiting until {what}");
+        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}, waiting until {condition}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

@@ -7,9 +7,9 @@ use clap::error::ErrorKind;
 /// Validates a command that starts with `cargo`. Returns the problem, if any.
 pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
     // Placeholders that the reader fills in are uppercase.
-    let capitals = |word: &str| word.len() > 2 && word.bytes().all(|b| b.is_ascii_uppercase());
+    let is_placeholder = |word: &str| word.len() > 2 && word.bytes().all(|b| b.is_ascii_uppercase());
     let words: Vec<&str> =
-        command.split_whitespace().map(|word| if capitals(word) { "0" } else { word }).collect();
+        command.split_whitespace().map(|word| if is_placeholder(word) { "0" } else { word }).collect();
     let rest = &words[1..];
     match rest {
         ["labs", "starter", ..] => check_parse_result(starter::cli::Cli::try_parse_from(rest), rest),
@@ -23,9 +23,9 @@ pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
             let has_labs = ["raft", "kvserver"].contains(package);
             let unknown =
                 filter.iter().find(|word| has_labs && !word.starts_with('-') && !names.is_lab(word));
-            let gone = !names.packages.contains(*package);
-            let gone = gone.then(|| format!("unknown package {package}"));
-            gone.or_else(|| unknown.map(|word| format!("no test is named {word}")))
+            let is_unknown = !names.packages.contains(*package);
+            let package_problem = is_unknown.then(|| format!("unknown package {package}"));
+            package_problem.or_else(|| unknown.map(|word| format!("no test is named {word}")))
         }
         ["build" | "run" | "test" | "bench" | "doc" | "fmt" | "clippy" | "install", ..] => None,
         _ => Some(format!("`{command}` is not a command of this project")),
@@ -35,16 +35,16 @@ pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
 fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Option<String> {
     let error = parsed.err()?;
     // A page may mention a command without its required arguments: `cargo labs stress`.
-    let named_only = error.kind() == ErrorKind::MissingRequiredArgument && words.len() == 2;
+    let lacks_arguments = error.kind() == ErrorKind::MissingRequiredArgument && words.len() == 2;
     let asks_for_help = matches!(
         error.kind(),
         ErrorKind::DisplayHelp
             | ErrorKind::DisplayVersion
             | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
     );
-    let said = error.to_string();
-    (!named_only && !asks_for_help)
-        .then(|| format!("`cargo {}`: {}", words.join(" "), said.lines().next().unwrap_or_default()))
+    let output = error.to_string();
+    (!lacks_arguments && !asks_for_help)
+        .then(|| format!("`cargo {}`: {}", words.join(" "), output.lines().next().unwrap_or_default()))
 }
 
 /// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so this searches the
@@ -54,12 +54,12 @@ fn check_tracecheck_command(words: &[&str]) -> Option<String> {
     let sources = std::fs::read_dir(folder).expect("the program has sources").flatten();
     let texts: Vec<String> =
         sources.map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8")).collect();
-    let has = |wanted: &str| texts.iter().any(|text| text.contains(wanted));
+    let has = |expected: &str| texts.iter().any(|text| text.contains(expected));
     let command = words.get(1)?;
     let variant: String = command[..1].to_uppercase() + &command[1..];
     if ![format!("    {variant}("), format!("    {variant},"), format!("    {variant} {{")]
         .iter()
-        .any(|it| has(it))
+        .any(|pattern| has(pattern))
     {
         return Some(format!("unknown command `cargo tracecheck {command}`"));
     }
@@ -75,14 +75,18 @@ fn check_kv_command(words: &[&str], folder: &str) -> Option<String> {
     let text: String = files.iter().filter_map(|file| std::fs::read_to_string(file).ok()).collect();
     let [program, command, ..] = words else { return None };
     let variant: String = command[..1].to_uppercase() + &command[1..];
-    let ways = ["(", ",", " {"].map(|end| format!("\n    {variant}{end}"));
-    if !text.contains(&format!("Command::new(\"{command}\")")) && !ways.iter().any(|way| text.contains(way)) {
+    let spellings = ["(", ",", " {"].map(|end| format!("\n    {variant}{end}"));
+    if !text.contains(&format!("Command::new(\"{command}\")"))
+        && !spellings.iter().any(|components| text.contains(components))
+    {
         return Some(format!("unknown command `cargo {program} {command}`"));
     }
     let has = |option: &str| {
         let field = format!(" {}: ", option.replace('-', "_"));
         let setting = option.replacen('-', ".", 1);
-        [format!("\"{option}\""), format!("\"{setting}\""), field].iter().any(|way| text.contains(way))
+        [format!("\"{option}\""), format!("\"{setting}\""), field]
+            .iter()
+            .any(|components| text.contains(components))
     };
     let mut unknown = words.iter().filter_map(|word| word.strip_prefix("--")).filter(|option| !has(option));
     unknown.next().map(|option| format!("`cargo {program} {command}` has no option --{option}"))

@@ -24,8 +24,8 @@ const INSTRUCTOR_ONLY: [&str; 8] = [
 ];
 
 /// Fails if there are any problems, and lists all of them.
-fn assert_no_problems(complaints: &[String]) {
-    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+fn assert_no_problems(problems: &[String]) {
+    assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
 /// The gate runs every step of the extension guide; this test is a quick check that code changes have not broken it.
@@ -54,10 +54,10 @@ impl Names {
         let manifests = files.iter().filter(|(path, _)| path.ends_with("Cargo.toml"));
         let name = |text: &str| Some(text.split_once("\nname = \"")?.1.split_once('"')?.0.to_owned());
         let packages = manifests.filter_map(|(_, bytes)| name(&String::from_utf8_lossy(bytes))).collect();
-        let list = StudentFiles::load(root()).expect("the list of students' files is readable");
+        let student_files = StudentFiles::load(root()).expect("the list of students' files is readable");
         Names {
             tests: tables::tests(files).into_iter().map(|test| test.name).collect(),
-            parts: list.parts.into_iter().map(|part| part.lab).collect(),
+            parts: student_files.parts.into_iter().map(|part| part.lab).collect(),
             packages,
             words,
         }
@@ -66,7 +66,7 @@ impl Names {
     /// Validates an inline code span. Returns the problem, if any.
     fn check_code_span(&self, code: &str) -> Option<String> {
         let looks_like_rule = code.len() <= 3
-            && code.starts_with(|c: char| c.is_ascii_uppercase())
+            && code.starts_with(|ch: char| ch.is_ascii_uppercase())
             && code[1..].bytes().all(|b| b.is_ascii_digit())
             && code.len() > 1;
         if code.starts_with("cargo ") {
@@ -82,15 +82,15 @@ impl Names {
             // The tidy test checks that files exist.
             return None;
         }
-        let known = |word: &str| self.words.contains(word);
-        let unknown = page::identifiers(code).find(|word| word.len() > 2 && !known(word))?;
+        let is_known = |word: &str| self.words.contains(word);
+        let unknown = page::identifiers(code).find(|word| word.len() > 2 && !is_known(word))?;
         Some(format!("`{unknown}` does not occur in the sources"))
     }
 
     /// Returns whether `word` is a test, a part, or a prefix of either.
     fn is_lab(&self, word: &str) -> bool {
-        let begins = |name: &String| name == word || name.starts_with(word);
-        self.parts.iter().any(begins) || self.tests.iter().any(|test| test.starts_with(word))
+        let has_prefix = |name: &String| name == word || name.starts_with(word);
+        self.parts.iter().any(has_prefix) || self.tests.iter().any(|test| test.starts_with(word))
     }
 }
 
@@ -101,7 +101,7 @@ const OTHER_PAGES: [&str; 4] = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md
 fn books_refer_only_to_existing_names() {
     let files = files();
     let names = Names::from_files(&files);
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     let others = OTHER_PAGES.map(|path| (path, std::str::from_utf8(&files[path]).expect("a page is UTF-8")));
     for (path, text) in book::pages(&files).into_iter().chain(others) {
         // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
@@ -109,27 +109,27 @@ fn books_refer_only_to_existing_names() {
             continue;
         }
         for (line, code) in Page::parse(text).code {
-            let complaint = names.check_code_span(code);
-            complaints.extend(complaint.map(|sentence| format!("{path}:{line}: {sentence}")));
+            let problem = names.check_code_span(code);
+            problems.extend(problem.map(|message| format!("{path}:{line}: {message}")));
         }
     }
     assert!(names.tests.len() > 90, "the tests were not found in the sources");
-    assert_no_problems(&complaints);
+    assert_no_problems(&problems);
 }
 
 #[test]
 fn student_pages_omit_instructor_material() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (path, text) in book::pages(&files()) {
         if path.starts_with("labs/book/instructors/") {
             continue;
         }
         for (line, text) in (1..).zip(text.lines()) {
-            let named = INSTRUCTOR_ONLY.iter().filter(|word| text.contains(**word));
-            complaints.extend(named.map(|word| format!("{path}:{line}: students do not have `{word}`")));
+            let mentioned = INSTRUCTOR_ONLY.iter().filter(|word| text.contains(**word));
+            problems.extend(mentioned.map(|word| format!("{path}:{line}: students do not have `{word}`")));
         }
     }
-    assert_no_problems(&complaints);
+    assert_no_problems(&problems);
 }
 
 #[test]
@@ -143,28 +143,28 @@ fn generated_tables_are_up_to_date() {
 fn links_resolve_and_the_summary_is_complete() {
     let files = files();
     let pages = book::pages(&files);
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (path, text) in &pages {
         let (folder, _) = path.rsplit_once('/').expect("pages are in a folder");
         for (line, link) in Page::parse(text).links {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { (*path).to_owned() } else { page::resolve(folder, file) };
             let Some(bytes) = files.get(&target) else {
-                complaints.push(format!("{path}:{line}: {target} does not exist"));
+                problems.push(format!("{path}:{line}: {target} does not exist"));
                 continue;
             };
-            let there = page::anchors(&String::from_utf8_lossy(bytes));
-            if !anchor.is_empty() && !there.contains(anchor) {
-                complaints.push(format!("{path}:{line}: {target} has no heading for #{anchor}"));
+            let anchors = page::anchors(&String::from_utf8_lossy(bytes));
+            if !anchor.is_empty() && !anchors.contains(anchor) {
+                problems.push(format!("{path}:{line}: {target} has no heading for #{anchor}"));
             }
         }
         let summary = pages.get(format!("{folder}/SUMMARY.md").as_str());
         let name = &path[folder.len() + 1..];
         if !summary.is_some_and(|summary| name == "SUMMARY.md" || summary.contains(&format!("({name})"))) {
-            complaints.push(format!("{path} is missing from the SUMMARY.md in the same folder"));
+            problems.push(format!("{path} is missing from the SUMMARY.md in the same folder"));
         }
     }
-    assert_no_problems(&complaints);
+    assert_no_problems(&problems);
 }
 
 /// Each chapter's steps cover the whole part: every function is implemented in some step, and every test passes after
@@ -173,12 +173,12 @@ fn links_resolve_and_the_summary_is_complete() {
 fn chapters_cover_every_function_and_test() {
     let files = files();
     let names = Names::from_files(&files);
-    let list = StudentFiles::load(root()).expect("the list of students' files is readable");
-    let mut complaints = Vec::new();
-    for part in &list.parts {
+    let student_files = StudentFiles::load(root()).expect("the list of students' files is readable");
+    let mut problems = Vec::new();
+    for part in &student_files.parts {
         let path = format!("labs/book/src/{}.md", part.lab);
         let Some(text) = files.get(&path).map(|bytes| String::from_utf8_lossy(bytes)) else {
-            complaints.push(format!("{} has no chapter: {path}", part.lab));
+            problems.push(format!("{} has no chapter: {path}", part.lab));
             continue;
         };
         let steps = text.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
@@ -188,18 +188,18 @@ fn chapters_cover_every_function_and_test() {
                 .expect("the regions are marked correctly");
             let missing = regions.iter().filter(|region| region.lab == part.lab);
             let missing = missing.filter(|region| !steps.contains(&format!("`{}`", region.function)));
-            complaints
+            problems
                 .extend(missing.map(|region| format!("{path}: no step implements `{}`", region.function)));
         }
         let passing: Vec<&str> = steps.lines().filter(|line| line.starts_with("**Passes now:**")).collect();
-        let all_others = passing.iter().filter(|line| line.ends_with("everything else")).count();
-        if all_others != 1 {
-            complaints.push(format!("{path}: one step must end with **Passes now:** everything else"));
+        let catch_all_steps = passing.iter().filter(|line| line.ends_with("everything else")).count();
+        if catch_all_steps != 1 {
+            problems.push(format!("{path}: one step must end with **Passes now:** everything else"));
         }
-        let foreign = passing.iter().flat_map(|line| line.split('`').skip(1).step_by(2));
-        let foreign =
-            foreign.filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
-        complaints.extend(foreign.map(|test| format!("{path}: {test} is not the number of a test")));
+        let unknown = passing.iter().flat_map(|line| line.split('`').skip(1).step_by(2));
+        let unknown =
+            unknown.filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
+        problems.extend(unknown.map(|test| format!("{path}: {test} is not the number of a test")));
     }
-    assert_no_problems(&complaints);
+    assert_no_problems(&problems);
 }

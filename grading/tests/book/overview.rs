@@ -40,7 +40,7 @@ fn hours(page: &str) -> Vec<(char, u32)> {
 fn the_readme_and_the_book_agree_on_the_hours() {
     let files = files();
     let parts = hours(text(&files, "labs/book/src/start.md"));
-    let labs = parts.chunk_by(|one, next| one.0 == next.0);
+    let labs = parts.chunk_by(|previous, next| previous.0 == next.0);
     let labs: Vec<(char, u32)> = labs.map(|lab| (lab[0].0, lab.iter().map(|part| part.1).sum())).collect();
     assert_eq!(hours(text(&files, "README.md")), labs);
 }

@@ -41,8 +41,8 @@ impl<'a> Page<'a> {
 
 /// Returns the words in `text` that could be Rust identifiers.
 pub(crate) fn identifiers(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
-    words.filter(|word| word.starts_with(|c: char| c.is_alphabetic() || c == '_'))
+    let words = text.split(|ch: char| !ch.is_alphanumeric() && ch != '_');
+    words.filter(|word| word.starts_with(|ch: char| ch.is_alphabetic() || ch == '_'))
 }
 
 /// Returns the anchors of a page's headings.
@@ -52,8 +52,8 @@ pub(crate) fn anchors(text: &str) -> BTreeSet<String> {
 }
 
 fn anchor(heading: &str) -> String {
-    let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
-    kept.map(|c| if c == ' ' { '-' } else { c.to_ascii_lowercase() }).collect()
+    let chars = heading.chars().filter(|ch| ch.is_alphanumeric() || matches!(ch, ' ' | '-' | '_'));
+    chars.map(|ch| if ch == ' ' { '-' } else { ch.to_ascii_lowercase() }).collect()
 }
 
 /// Returns the file that a link in `folder` points to.

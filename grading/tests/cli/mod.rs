@@ -14,7 +14,7 @@ fn kit(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
 
 #[test]
 fn errors_are_one_sentence() {
-    for (arguments, sentence) in [
+    for (arguments, expected) in [
         (&["mutants", "--seeds", "0"][..], "the number of seeds must be a whole number of at least 1"),
         (&["mutants", "--jobs", "-1"], "the number of jobs must be a whole number of at least 1"),
         (&["mutants", "--only", "votes"], "unknown mutant `votes`; "),
@@ -38,12 +38,12 @@ fn errors_are_one_sentence() {
         ),
         (&["mutant"], "a similar subcommand exists: 'mutants'"),
     ] {
-        let (code, said) = kit(arguments, root());
+        let (code, output) = kit(arguments, root());
         assert!(
             code == Some(2)
-                && said.starts_with("error: ")
-                && said.to_lowercase().contains(&sentence.to_lowercase()),
-            "{arguments:?}: {said}"
+                && output.starts_with("error: ")
+                && output.to_lowercase().contains(&expected.to_lowercase()),
+            "{arguments:?}: {output}"
         );
     }
 }
@@ -51,7 +51,7 @@ fn errors_are_one_sentence() {
 #[test]
 fn a_workspace_is_required() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (code, said) = kit(&["mutants"], directory.path());
-    assert_eq!(code, Some(2), "{said}");
-    assert!(said.starts_with("error: no Cargo.toml in this directory or any parent directory"), "{said}");
+    let (code, output) = kit(&["mutants"], directory.path());
+    assert_eq!(code, Some(2), "{output}");
+    assert!(output.starts_with("error: no Cargo.toml in this directory or any parent directory"), "{output}");
 }

@@ -58,12 +58,15 @@ fn nearly_all_mutants_can_be_combined() {
     let files = crate::files();
     let mutants = corpus::mutants(&files).expect("the mutants are valid");
     let sources = Sources::parse(&files).expect("the sources are valid Rust");
-    let alone = mutants.iter().filter(|mutant| {
+    let separate = mutants.iter().filter(|mutant| {
         let texts = sources.apply(&mutant.edits).expect("the edits apply");
         texts
             .iter()
             .any(|(path, text)| changed_bodies(&String::from_utf8_lossy(&files[path]), text).is_none())
     });
-    let alone: Vec<&str> = alone.map(|mutant| mutant.id.as_str()).collect();
-    assert!(10 * alone.len() < mutants.len(), "too many mutants change more than function bodies: {alone:?}");
+    let separate: Vec<&str> = separate.map(|mutant| mutant.id.as_str()).collect();
+    assert!(
+        10 * separate.len() < mutants.len(),
+        "too many mutants change more than function bodies: {separate:?}"
+    );
 }

@@ -16,24 +16,24 @@ fn valid_edit() -> String {
     edit_toml("vote", "yes", "no")
 }
 
-fn workspace(sheets: &[(&str, String)]) -> Files {
+fn workspace(sources: &[(&str, String)]) -> Files {
     let mut files = Files::new();
     files.insert("labs/student-files.toml".to_owned(), LIST.into());
     files.insert("raft/src/core/election.rs".to_owned(), SOURCE.into());
     files.insert("raft/src/driver.rs".to_owned(), KIT.into());
     files.insert("raft/tests/labs/main.rs".to_owned(), "[(\"lab2b_05_figure8\", 1)]".into());
     files.insert("kvserver/tests/labs/main.rs".to_owned(), Vec::new());
-    files.extend(sheets.iter().map(|(path, text)| ((*path).to_owned(), text.clone().into_bytes())));
+    files.extend(sources.iter().map(|(path, text)| ((*path).to_owned(), text.clone().into_bytes())));
     files
 }
 
 #[test]
 fn mutants_and_variants_are_parsed() {
-    let sheet = format!("# Why.\n{VALID_HEADER}{}", valid_edit());
+    let source = format!("# Why.\n{VALID_HEADER}{}", valid_edit());
     let variant = format!("sentence = \"Another.\"\nallows = \"§5.3\"\n{}", valid_edit());
     let files = workspace(&[
         ("grading/mutants/100-later.toml", VALID_HEADER.to_owned() + &edit_toml("drive", "yes", "no")),
-        ("grading/mutants/02-votes-twice.toml", format!("package = \"kvserver\"\n{sheet}")),
+        ("grading/mutants/02-votes-twice.toml", format!("package = \"kvserver\"\n{source}")),
         ("grading/variants/no-hint.toml", variant),
         ("grading/variants/README.md", "not a sheet".to_owned()),
     ]);
@@ -85,34 +85,34 @@ fn invalid_mutants_are_rejected() {
             "edit 2, in `vote`: `yes` does not occur in this item",
         ),
     ];
-    for (sheet, sentence) in cases {
-        let files = workspace(&[("grading/mutants/01-x.toml", sheet.clone())]);
-        let stop = corpus::mutants(&files).expect_err(&sheet);
-        assert_eq!(stop.code, 2, "{stop}");
-        assert!(stop.sentence.starts_with("grading/mutants/01-x.toml: "), "{stop}");
-        assert!(stop.sentence.contains(sentence), "{sentence}\n{stop}");
+    for (source, expected) in cases {
+        let files = workspace(&[("grading/mutants/01-x.toml", source.clone())]);
+        let error = corpus::mutants(&files).expect_err(&source);
+        assert_eq!(error.code, 2, "{error}");
+        assert!(error.sentence.starts_with("grading/mutants/01-x.toml: "), "{error}");
+        assert!(error.sentence.contains(expected), "{expected}\n{error}");
     }
 }
 
 #[test]
 fn invalid_file_names_are_rejected() {
-    let sheet = format!("{VALID_HEADER}{}", valid_edit());
-    for (names, sentence) in [
+    let source = format!("{VALID_HEADER}{}", valid_edit());
+    for (names, expected) in [
         (&["votes"][..], "the file name must be at least two digits followed by words"),
         (&["1-votes"], "the file name must be at least two digits followed by words"),
         (&["01-votes", "01-again"], "grading/mutants/01-votes.toml: 01-again has the same number"),
         (&[], "grading/mutants contains no .toml files, so there is nothing to run"),
     ] {
         let paths: Vec<String> = names.iter().map(|name| format!("{MUTANTS}/{name}.toml")).collect();
-        let sheets: Vec<(&str, String)> = paths.iter().map(|path| (path.as_str(), sheet.clone())).collect();
-        let stop = corpus::mutants(&workspace(&sheets)).expect_err(sentence);
-        assert!(stop.code == 2 && stop.sentence.contains(sentence), "{sentence}\n{stop}");
+        let sources: Vec<(&str, String)> = paths.iter().map(|path| (path.as_str(), source.clone())).collect();
+        let error = corpus::mutants(&workspace(&sources)).expect_err(expected);
+        assert!(error.code == 2 && error.sentence.contains(expected), "{expected}\n{error}");
     }
 }
 
 #[test]
 fn variants_require_a_justification() {
-    for (sheet, sentence) in [
+    for (source, expected) in [
         ("sentence = \"x\"\n", "missing field `allows`"),
         ("sentence = \"x\"\nallows = \"x\"\nexpect = [\"E3\"]\n", "unknown field `expect`"),
         (
@@ -120,11 +120,11 @@ fn variants_require_a_justification() {
             "`only_raft` conflicts with the package kvserver",
         ),
     ] {
-        let files = workspace(&[("grading/variants/x.toml", sheet.to_owned() + &valid_edit())]);
-        let stop = corpus::variants(&files).expect_err(sheet);
+        let files = workspace(&[("grading/variants/x.toml", source.to_owned() + &valid_edit())]);
+        let error = corpus::variants(&files).expect_err(source);
         assert!(
-            stop.sentence.starts_with(&format!("{VARIANTS}/x.toml: ")) && stop.sentence.contains(sentence),
-            "{stop}"
+            error.sentence.starts_with(&format!("{VARIANTS}/x.toml: ")) && error.sentence.contains(expected),
+            "{error}"
         );
     }
 }
@@ -132,12 +132,12 @@ fn variants_require_a_justification() {
 #[test]
 fn mutants_are_selected_by_name_or_number() {
     let ids = || ["01-votes-twice", "15-commits-by-counting", "100-old-install"].map(str::to_owned).to_vec();
-    let only = |asked: &str| corpus::select(ids(), |id| id, &[asked.to_owned()], "mutant");
-    assert_eq!(only("15"), Ok(vec!["15-commits-by-counting".to_owned()]));
-    assert_eq!(only("1"), Ok(vec!["01-votes-twice".to_owned()]));
-    assert_eq!(only("100-old-install"), Ok(vec!["100-old-install".to_owned()]));
-    assert_eq!(corpus::select(ids(), |id| id, &[], "mutant").map(|all| all.len()), Ok(3));
-    for (asked, sentence) in [
+    let select = |name: &str| corpus::select(ids(), |id| id, &[name.to_owned()], "mutant");
+    assert_eq!(select("15"), Ok(vec!["15-commits-by-counting".to_owned()]));
+    assert_eq!(select("1"), Ok(vec!["01-votes-twice".to_owned()]));
+    assert_eq!(select("100-old-install"), Ok(vec!["100-old-install".to_owned()]));
+    assert_eq!(corpus::select(ids(), |id| id, &[], "mutant").map(|selected| selected.len()), Ok(3));
+    for (name, expected) in [
         ("votes-twice", "unknown mutant `votes-twice`; did you mean 01-votes-twice?"),
         (
             "15-commit-by-counting",
@@ -146,8 +146,8 @@ fn mutants_are_selected_by_name_or_number() {
         ("77", "unknown mutant `77`; valid names range from 01-votes-twice to 100-old-install"),
         ("", "unknown mutant ``; valid names range from 01-votes-twice to 100-old-install"),
     ] {
-        let stop = only(asked).expect_err(asked);
-        assert_eq!((stop.code, stop.sentence.as_str()), (2, sentence));
+        let error = select(name).expect_err(name);
+        assert_eq!((error.code, error.sentence.as_str()), (2, expected));
     }
 }
 
@@ -155,17 +155,17 @@ fn mutants_are_selected_by_name_or_number() {
 #[test]
 fn the_corpus_applies_to_the_reference() {
     let files = crate::files();
-    let mutants = corpus::mutants(&files).unwrap_or_else(|stop| panic!("{stop}"));
+    let mutants = corpus::mutants(&files).unwrap_or_else(|error| panic!("{error}"));
     assert!(mutants.len() >= 45, "{} mutants", mutants.len());
     for number in 1..=42 {
-        let begins = format!("{number:02}-");
+        let prefix = format!("{number:02}-");
         assert!(
-            mutants.iter().any(|one| one.id.starts_with(&begins)),
+            mutants.iter().any(|mutant| mutant.id.starts_with(&prefix)),
             "bug {number} of the catalogue is missing"
         );
     }
     if files.keys().any(|path| path.starts_with(VARIANTS)) {
-        corpus::variants(&files).unwrap_or_else(|stop| panic!("{stop}"));
+        corpus::variants(&files).unwrap_or_else(|error| panic!("{error}"));
     }
     assert!(grading::store::read(&files).unwrap_or_else(|error| panic!("{error}")).len() >= 15);
 }

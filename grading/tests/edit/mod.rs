@@ -43,7 +43,7 @@ fn edited(item: &str, old: &str, new: &str) -> Result<String, String> {
 
 #[test]
 fn an_edit_changes_its_fragment_and_nothing_else() {
-    for (item, old, new, was, is) in [
+    for (item, old, new, before, after) in [
         ("Core::on_vote", "self.vote.is_none()", "true", "self.vote.is_none()", "true"),
         ("Core::on_vote", "args.term,args . index,", "1", "args.term, args.index", "1"),
         ("Core::on_vote", "&& free", "", "&& free\n", "\n"),
@@ -52,7 +52,7 @@ fn an_edit_changes_its_fragment_and_nothing_else() {
         ("Log::last", "0", "1", "{ 0 }", "{ 1 }"),
         ("on_vote", "{}", "{ on_vote() }", "fn on_vote() {}", "fn on_vote() { on_vote() }"),
     ] {
-        assert_eq!(edited(item, old, new), Ok(CORE.replacen(was, is, 1)), "{item}: {old}");
+        assert_eq!(edited(item, old, new), Ok(CORE.replacen(before, after, 1)), "{item}: {old}");
     }
 }
 
@@ -68,23 +68,23 @@ fn edits_apply_after_a_byte_order_mark_or_shebang() {
 
 #[test]
 fn an_edit_may_replace_a_whole_file() {
-    let whole = "fn other() {}\n";
-    assert_eq!(edited("raft/src/core.rs", "", whole).as_deref(), Ok(whole));
+    let source = "fn other() {}\n";
+    assert_eq!(edited("raft/src/core.rs", "", source).as_deref(), Ok(source));
     // Unless it targets a whole file, an edit must specify what it replaces.
-    let why = edited("Core::on_vote", "", whole).expect_err("`old` is required");
-    assert!(why.contains("`old` is empty"), "{why}");
+    let error = edited("Core::on_vote", "", source).expect_err("`old` is required");
+    assert!(error.contains("`old` is empty"), "{error}");
 }
 
 #[test]
 fn an_edit_finds_its_function_in_any_file() {
-    let at = |path: &str| files(&[("raft/src/lib.rs", "mod core;"), (path, CORE)]);
+    let workspace_with = |path: &str| files(&[("raft/src/lib.rs", "mod core;"), (path, CORE)]);
     for path in ["raft/src/core/election.rs", "kvserver/src/new/home.rs"] {
-        let texts =
-            edit::apply(&[edit("Core::on_vote", "free &&", "")], &at(path)).expect("the edit applies");
+        let texts = edit::apply(&[edit("Core::on_vote", "free &&", "")], &workspace_with(path))
+            .expect("the edit applies");
         assert!(texts.keys().eq([path]), "{texts:?}");
     }
-    let sentence = edit::apply(&[edit("Core", "Option", "")], &at("raft/tests/labs/main.rs"));
-    assert!(sentence.is_err_and(|why| why.contains("has this name")), "tests are not edited");
+    let message = edit::apply(&[edit("Core", "Option", "")], &workspace_with("raft/tests/labs/main.rs"));
+    assert!(message.is_err_and(|error| error.contains("has this name")), "tests are not edited");
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn edits_apply_in_order() {
 
 #[test]
 fn invalid_edits_are_rejected() {
-    for (item, old, new, sentence) in [
+    for (item, old, new, expected) in [
         (
             "Core::on_vot",
             "free",
@@ -123,8 +123,8 @@ fn invalid_edits_are_rejected() {
         ("Core::on_vote", " // free", "", "`old` is empty; set it to the code to be replaced"),
         ("Core::on_vote", "args . term", "args.term", "`new` is identical to `old`"),
     ] {
-        let why = edited(item, old, new).expect_err(sentence);
-        assert!(why.contains(sentence), "{sentence}\n{why}");
+        let error = edited(item, old, new).expect_err(expected);
+        assert!(error.contains(expected), "{expected}\n{error}");
     }
 }
 
@@ -132,13 +132,13 @@ fn invalid_edits_are_rejected() {
 struct Rng(u64);
 
 impl Rng {
-    fn below(&mut self, most: usize) -> usize {
+    fn below(&mut self, limit: usize) -> usize {
         self.0 = xxh3_64(&self.0.to_le_bytes());
-        (self.0 % most as u64) as usize
+        (self.0 % limit as u64) as usize
     }
 
-    fn calls(&mut self, most: usize) -> Vec<String> {
-        let calls = 1 + self.below(most);
+    fn calls(&mut self, max_calls: usize) -> Vec<String> {
+        let calls = 1 + self.below(max_calls);
         (0..calls)
             .map(|_| format!("{} ( {} ) ;", ["f", "g"][self.below(2)], ["x", "x , y"][self.below(2)]))
             .collect()
@@ -166,31 +166,33 @@ fn normalize(text: &str) -> String {
 fn layout_does_not_matter() {
     let mut replaced = 0;
     for seed in 0..500 {
-        let mut chance = Rng(seed);
-        let body = chance.calls(6);
-        let wanted = chance.calls(2);
-        let source = format!("fn main() {{ {} }}", chance.random_layout(&body));
-        let old = chance.random_layout(&wanted);
-        let places: Vec<usize> =
-            (0..body.len()).filter(|place| body[*place..].starts_with(&wanted)).collect();
+        let mut rng = Rng(seed);
+        let body = rng.calls(6);
+        let fragment = rng.calls(2);
+        let source = format!("fn main() {{ {} }}", rng.random_layout(&body));
+        let old = rng.random_layout(&fragment);
+        let positions: Vec<usize> =
+            (0..body.len()).filter(|index| body[*index..].starts_with(&fragment)).collect();
         match (
             edit::apply(&[edit("main", &old, "new();")], &files(&[("a/src/main.rs", &source)])),
-            &places[..],
+            &positions[..],
         ) {
-            (Ok(texts), [place]) => {
+            (Ok(texts), [index]) => {
                 let mut expected = body.clone();
-                expected.splice(*place..place + wanted.len(), ["new();".to_owned()]);
+                expected.splice(*index..index + fragment.len(), ["new();".to_owned()]);
                 assert_eq!(
                     normalize(&texts["a/src/main.rs"]),
                     normalize(&format!("fn main() {{ {} }}", expected.concat()))
                 );
                 replaced += 1;
             }
-            (Err(why), []) => assert!(why.contains("does not occur in this item"), "seed {seed}: {why}"),
-            (Err(why), several) if several.len() > 1 => {
-                assert!(why.contains(&format!("occurs {} times", several.len())), "seed {seed}: {why}");
+            (Err(error), []) => {
+                assert!(error.contains("does not occur in this item"), "seed {seed}: {error}")
             }
-            (result, places) => panic!("seed {seed}: found at {places:?}: {result:?}\n{source}\n{old}"),
+            (Err(error), several) if several.len() > 1 => {
+                assert!(error.contains(&format!("occurs {} times", several.len())), "seed {seed}: {error}");
+            }
+            (result, positions) => panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}"),
         }
     }
     assert!(replaced > 100, "only {replaced} edits applied, too few to be meaningful");

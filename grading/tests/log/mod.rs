@@ -9,10 +9,10 @@ use tracecheck_schema::{Durability, Server};
 const MAX_ENTRIES: usize = 4;
 const MAX_TERM: u64 = 3;
 
-/// Returns all non-decreasing lists of up to `most` terms, starting at `lowest`.
-fn term_sequences(most: usize, lowest: u64) -> Vec<Vec<u64>> {
-    let longer = (lowest..=MAX_TERM).filter(|_| most > 0).flat_map(|first| {
-        term_sequences(most - 1, first).into_iter().map(move |rest| [vec![first], rest].concat())
+/// Returns all non-decreasing lists of up to `max_len` terms, starting at `lowest`.
+fn term_sequences(max_len: usize, lowest: u64) -> Vec<Vec<u64>> {
+    let longer = (lowest..=MAX_TERM).filter(|_| max_len > 0).flat_map(|first| {
+        term_sequences(max_len - 1, first).into_iter().map(move |rest| [vec![first], rest].concat())
     });
     std::iter::once(vec![]).chain(longer).collect()
 }
@@ -27,25 +27,25 @@ fn log(terms: &[u64], covered: usize) -> Log {
     Log::after(base, entries(&terms[covered..]))
 }
 
-/// Calls `act` for every log, with its terms and the number of entries that a snapshot covers.
-fn for_every_log(act: impl Fn(&[u64], usize)) {
+/// Calls `action` for every log, with its terms and the number of entries that a snapshot covers.
+fn for_every_log(action: impl Fn(&[u64], usize)) {
     for terms in term_sequences(MAX_ENTRIES, 1) {
-        (0..=terms.len()).for_each(|covered| act(&terms, covered));
+        (0..=terms.len()).for_each(|covered| action(&terms, covered));
     }
 }
 
 #[test]
 fn replacing_entries_changes_only_the_suffix() {
     for_every_log(|terms, covered| {
-        for kept in covered..=terms.len() {
-            for new in term_sequences(2, terms[..kept].last().copied().unwrap_or(1)) {
-                let expected = log(&[&terms[..kept], &new].concat(), covered);
-                let change = Change { from: kept as u64 + 1, entries: entries(&new) };
+        for prefix_len in covered..=terms.len() {
+            for new in term_sequences(2, terms[..prefix_len].last().copied().unwrap_or(1)) {
+                let expected = log(&[&terms[..prefix_len], &new].concat(), covered);
+                let change = Change { from: prefix_len as u64 + 1, entries: entries(&new) };
                 let mut replaced = log(terms, covered);
                 let mut rewritten = log(terms, covered);
                 replaced.replace_from(change.from, change.entries.clone());
                 rewritten.rewrite(&change);
-                let case = format!("{terms:?} after {covered}, with {new:?} after {kept}");
+                let case = format!("{terms:?} after {covered}, with {new:?} after {prefix_len}");
                 assert_eq!(rewritten, expected, "{case}");
                 // The log also records what changed.
                 assert_eq!(
@@ -74,12 +74,12 @@ fn a_snapshot_keeps_matching_entries() {
     for_every_log(|terms, covered| {
         for end in covered + 1..=MAX_ENTRIES + 1 {
             for term in 1..=MAX_TERM {
-                let mut short = log(terms, covered);
-                short.compact((end as u64, term));
+                let mut compacted = log(terms, covered);
+                compacted.compact((end as u64, term));
                 let agrees = terms.get(end - 1) == Some(&term);
                 let rest = if agrees { &terms[end..] } else { &[] };
                 let case = format!("{terms:?} after {covered}, up to {end} of term {term}");
-                assert_eq!(short, Log::after((end as u64, term), entries(rest)), "{case}");
+                assert_eq!(compacted, Log::after((end as u64, term), entries(rest)), "{case}");
             }
         }
     });
@@ -96,13 +96,13 @@ fn terms_are_looked_up() {
             let term = terms[index as usize - 1];
             assert_eq!(log.term_at(index), Some(term), "{case}, {index}");
             let first =
-                (covered..terms.len()).find(|&place| terms[place] == term).map(|place| place as u64 + 1);
+                (covered..terms.len()).find(|&index| terms[index] == term).map(|index| index as u64 + 1);
             assert_eq!(Some(log.first_of_term_at(index)), first, "{case}, {index}");
         }
         for term in 1..=MAX_TERM {
-            let known = covered.max(1)..=terms.len();
-            let of_it = known.rev().find(|&index| terms.get(index - 1) == Some(&term));
-            assert_eq!(log.last_of_term(term), of_it.map(|index| index as u64), "{case}, term {term}");
+            let indexes = covered.max(1)..=terms.len();
+            let last_index = indexes.rev().find(|&index| terms.get(index - 1) == Some(&term));
+            assert_eq!(log.last_of_term(term), last_index.map(|index| index as u64), "{case}, term {term}");
         }
     });
 }

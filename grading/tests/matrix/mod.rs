@@ -1,18 +1,18 @@
 //! Tests the text rendering of a kill matrix, using made-up results.
 
-use crate::{expectation_finding, head, line, mutant, rule_finding};
+use crate::{expectation_finding, header, line, mutant, rule_finding};
 use grading::attempt::Attempt;
 use grading::bench::TrialResult;
 use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observation, SkippedRuns};
 use grading::{matrix, mutants};
 
-fn tried(findings: Vec<Finding>) -> TrialResult {
+fn trial(findings: Vec<Finding>) -> TrialResult {
     let attempt = Attempt { findings, runs: 40, skipped: None };
-    TrialResult { attempt, compiler: None, build_ms: 1, run_ms: 1 }
+    TrialResult { attempt, compiler_output: None, build_ms: 1, run_ms: 1 }
 }
 
-fn new_finding(scenario: &str, seen: Observation) -> Finding {
-    Finding { scenario: scenario.to_owned(), seeds: 1, seen, report: None }
+fn new_finding(scenario: &str, observation: Observation) -> Finding {
+    Finding { scenario: scenario.to_owned(), seeds: 1, observation, report: None }
 }
 
 #[test]
@@ -49,18 +49,18 @@ already voted. (§5.2) No scenario catches it, but E3 should.
 1 of 2 mutants killed by 4 scenarios, after a median of 1 of 10 seeds. 1
 survived. 6 s of work, including 2 s of build time.
 ";
-    assert_eq!(matrix::render_text(&[head()], &names, &lines), expected);
+    assert_eq!(matrix::render_text(&[header()], &names, &lines), expected);
 }
 
 #[test]
 fn skipped_runs_do_not_count_as_passed() {
     let killed =
         line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]);
-    let spared = Some(SkippedRuns { seeds: 3, not_run: vec!["lab2b_05_figure8".to_owned()] });
+    let skipped = Some(SkippedRuns { seeds: 3, not_run: vec!["lab2b_05_figure8".to_owned()] });
     let text = matrix::render_text(
-        &[head()],
+        &[header()],
         &[mutant("01-votes-twice", &["E3"])],
-        &[MutantLine { spared, ..killed }],
+        &[MutantLine { skipped, ..killed }],
     );
     assert!(text.contains("01 votes-twice      ·1 ·-\n"), "{text}");
     assert!(text.contains("with 3 seeds, and - means it did not run"), "{text}");
@@ -72,7 +72,7 @@ fn a_wide_matrix_is_split_between_parts() {
         |part: &str, count| (1..=count).map(move |n| format!("lab{part}_{n:02}_x")).collect::<Vec<_>>();
     let scenarios = [part("2a", 30), part("2b", 28), part("2c", 3)].concat();
     let text =
-        matrix::matrix(&Header { scenarios, ..head() }, &[line("01-x", MutantVerdict::Survived, vec![])]);
+        matrix::matrix(&Header { scenarios, ..header() }, &[line("01-x", MutantVerdict::Survived, vec![])]);
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     assert_eq!(text.matches("01 x").count(), 2, "two blocks:\n{text}");
     let second = text.split_once("\n\n").map(|(_, second)| second.trim_start().starts_with("2c\n"));
@@ -82,7 +82,7 @@ fn a_wide_matrix_is_split_between_parts() {
 #[test]
 fn findings_determine_the_verdict() {
     let verdict = |expect: &[&str], findings| {
-        let line = mutants::result_line(&mutant("01-x", expect), tried(findings));
+        let line = mutants::result_line(&mutant("01-x", expect), trial(findings));
         (line.verdict, line.seeds, line.as_expected, line.is_ok())
     };
     use MutantVerdict::{Killed, NotJudged, Survived};
@@ -98,17 +98,19 @@ fn findings_determine_the_verdict() {
     assert_eq!(verdict(&[], vec![e3()]), (Killed, Some(3), false, false), "declared equivalent");
 
     // A timeout or a failure in the kit is not a kill.
-    let silent =
+    let timed_out =
         new_finding("lab2a_01_first_leader", Observation::NotJudged("no verdict within 60 s".to_owned()));
-    assert_eq!(verdict(&["E3"], vec![silent.clone()]), (NotJudged, None, false, false));
+    assert_eq!(verdict(&["E3"], vec![timed_out.clone()]), (NotJudged, None, false, false));
     assert_eq!(
-        verdict(&[], vec![silent.clone()]),
+        verdict(&[], vec![timed_out.clone()]),
         (NotJudged, None, false, false),
         "it does not count as survived either"
     );
-    assert_eq!(verdict(&["E3"], vec![silent, e3()]), (Killed, Some(3), true, true));
+    assert_eq!(verdict(&["E3"], vec![timed_out, e3()]), (Killed, Some(3), true, true));
     let mut kit = e3();
-    let Observation::Failed(cause) = &mut kit.seen else { unreachable!("it was created as a failure") };
+    let Observation::Failed(cause) = &mut kit.observation else {
+        unreachable!("it was created as a failure")
+    };
     cause.kind = scenario::line::CauseKind::Kit;
     assert_eq!(verdict(&["lab2a_02_votes_once"], vec![kit]), (NotJudged, None, false, false));
     let died = new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
@@ -117,28 +119,28 @@ fn findings_determine_the_verdict() {
 
 #[test]
 fn a_compile_error_is_not_a_kill() {
-    let broken = TrialResult { compiler: Some("error: no such field".to_owned()), ..tried(vec![]) };
+    let broken = TrialResult { compiler_output: Some("error: no such field".to_owned()), ..trial(vec![]) };
     let line = mutants::result_line(&mutant("01-x", &["E3"]), broken);
     assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_ok());
-    let text = matrix::render_text(&[head()], &[mutant("01-x", &["E3"])], &[line]);
+    let text = matrix::render_text(&[header()], &[mutant("01-x", &["E3"])], &[line]);
     assert!(text.contains("DOES NOT COMPILE") && text.contains("  | error: no such field"), "{text}");
     assert!(text.contains("0 of 1 mutants killed by 4 scenarios. 1 not compiled."), "{text}");
 }
 
 #[test]
 fn each_package_has_its_own_matrix() {
-    let other = |mut one: MutantLine| {
-        one.package = "kvserver".to_owned();
-        one
+    let other = |mut line: MutantLine| {
+        line.package = "kvserver".to_owned();
+        line
     };
     let lines = [
         line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]),
         other(line("34-twice", MutantVerdict::Killed, vec![rule_finding("lab1_04_lost_reply", 2, "K5")])),
     ];
     let scenarios = vec!["lab1_04_lost_reply".to_owned()];
-    let heads = [head(), Header { package: "kvserver".to_owned(), scenarios, ..head() }];
+    let headers = [header(), Header { package: "kvserver".to_owned(), scenarios, ..header() }];
     let names = [mutant("01-votes-twice", &["E3"]), mutant("34-twice", &["K5"])];
-    let text = matrix::render_text(&heads, &names, &lines);
+    let text = matrix::render_text(&headers, &names, &lines);
     assert!(text.contains("1 of 1 mutants killed by 4 scenarios"), "{text}");
     assert!(text.contains("1 of 1 mutants killed by 1 scenarios"), "{text}");
     assert_eq!(text.matches("34 twice").count(), 1, "{text}");

@@ -41,7 +41,7 @@ impl<'a> Visit<'a> for Imports {
     }
 
     fn visit_path(&mut self, path: &'a syn::Path) {
-        let words: Vec<String> = path.segments.iter().map(|one| one.ident.to_string()).collect();
+        let words: Vec<String> = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
         if let [root, first, rest @ ..] = &words[..]
             && root == "crate"
         {
@@ -66,7 +66,7 @@ fn reexports(root: &syn::File) -> BTreeMap<String, String> {
 fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let read = |path: &str| {
         let text = std::fs::read_to_string(folder.join(path)).expect("sources are UTF-8");
-        syn::parse_file(&text).unwrap_or_else(|why| panic!("{path}: {why}"))
+        syn::parse_file(&text).unwrap_or_else(|error| panic!("{path}: {error}"))
     };
     let files = labs::files::paths_below(folder).expect("the folder is readable");
     let files = files.iter().filter(|path| path.ends_with(".rs") && !path.starts_with("bin/"));
@@ -74,7 +74,7 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let files = files.filter(|path| *path != "deprecated.rs");
     let (roots, files): (Vec<_>, Vec<_>) =
         files.partition(|path| ["lib.rs", "main.rs"].contains(&path.as_str()));
-    let offered: BTreeMap<String, String> = roots.iter().flat_map(|path| reexports(&read(path))).collect();
+    let reexported: BTreeMap<String, String> = roots.iter().flat_map(|path| reexports(&read(path))).collect();
     // A folder whose `mod.rs` only declares modules sorts files by topic. Each of them counts as a module of its own.
     let is_topic = |path: &&&String| {
         path.ends_with("/mod.rs") && read(path).items.iter().all(|item| matches!(item, Item::Mod(_)))
@@ -93,11 +93,13 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     for path in &files {
         let mut names = Imports::default();
         names.visit_file(&read(path));
-        let own = module(path);
+        let current = module(path);
         for (first, second) in names.0 {
             let first = qualified(&first, &second);
-            let used = if modules.contains(&first) { Some(&first) } else { offered.get(&first) };
-            uses.entry(own.clone()).or_default().extend(used.filter(|one| **one != own).cloned());
+            let used = if modules.contains(&first) { Some(&first) } else { reexported.get(&first) };
+            uses.entry(current.clone())
+                .or_default()
+                .extend(used.filter(|dependency| **dependency != current).cloned());
         }
     }
     uses
@@ -110,12 +112,15 @@ fn find_cycles(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
         let users: BTreeSet<String> = uses.keys().cloned().collect();
         let used: BTreeSet<String> = uses.values().flatten().cloned().collect();
         let before = uses.len();
-        uses.retain(|module, all| {
-            all.retain(|one| users.contains(one));
-            !all.is_empty() && used.contains(module)
+        uses.retain(|module, dependencies| {
+            dependencies.retain(|dependency| users.contains(dependency));
+            !dependencies.is_empty() && used.contains(module)
         });
         if uses.len() == before {
-            return uses.into_iter().map(|(module, all)| format!("{module} uses {all:?}")).collect();
+            return uses
+                .into_iter()
+                .map(|(module, dependencies)| format!("{module} uses {dependencies:?}"))
+                .collect();
         }
     }
 }
@@ -131,11 +136,11 @@ fn there_are_no_module_cycles() {
         if name.ends_with("tests/labs") || name == "kvserver/simulation" || name.ends_with('*') {
             continue;
         }
-        let found = find_cycles(module_dependencies(&root.join(name).join("src")));
+        let cycles = find_cycles(module_dependencies(&root.join(name).join("src")));
         assert!(
-            found.is_empty(),
+            cycles.is_empty(),
             "{name}: module cycles; move these definitions to another file:\n{}",
-            found.join("\n")
+            cycles.join("\n")
         );
     }
 }
@@ -175,13 +180,13 @@ fn server_folders_use_only_lower_layers() {
 
 #[test]
 fn a_cycle_is_detected() {
-    let of = |pairs: &[(&str, &str)]| {
+    let cyclic_count = |pairs: &[(&str, &str)]| {
         let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         pairs
             .iter()
-            .for_each(|(one, other)| uses.entry((*one).into()).or_default().extend([(*other).into()]));
+            .for_each(|(user, other)| uses.entry((*user).into()).or_default().extend([(*other).into()]));
         find_cycles(uses).len()
     };
-    assert_eq!(of(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);
-    assert_eq!(of(&[("a", "b"), ("b", "c"), ("c", "b"), ("c", "d")]), 2);
+    assert_eq!(cyclic_count(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);
+    assert_eq!(cyclic_count(&[("a", "b"), ("b", "c"), ("c", "b"), ("c", "d")]), 2);
 }

@@ -1,6 +1,6 @@
 //! Tests that results are parsed from command output and shown on the results page.
 
-use crate::{expectation_finding, files, head, line, root, rule_finding};
+use crate::{expectation_finding, files, header, line, root, rule_finding};
 use grading::bench::Course;
 use grading::generated::summary::Summary;
 use grading::json_lines::{Header, Line, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
@@ -16,30 +16,30 @@ fn file(text: &str) -> (tempfile::TempDir, PathBuf) {
     (folder, path)
 }
 
-fn printed(lines: impl IntoIterator<Item = Line>) -> String {
+fn json_lines(lines: impl IntoIterator<Item = Line>) -> String {
     lines.into_iter().map(|line| line.to_json() + "\n").collect()
 }
 
 /// Returns the results after adding these lines.
-fn with_lines(mut all: ResultsByPackage, lines: impl IntoIterator<Item = Line>) -> ResultsByPackage {
-    let (_folder, file) = file(&printed(lines));
-    import::lines(&Course::discover().expect("a course"), &file, &mut all)
-        .unwrap_or_else(|stop| panic!("{stop}"));
-    all
+fn with_lines(mut results: ResultsByPackage, lines: impl IntoIterator<Item = Line>) -> ResultsByPackage {
+    let (_folder, file) = file(&json_lines(lines));
+    import::lines(&Course::discover().expect("a course"), &file, &mut results)
+        .unwrap_or_else(|error| panic!("{error}"));
+    results
 }
 
 /// Two mutants: one that is killed and one that survives.
 fn mutants() -> [MutantLine; 2] {
-    let found =
+    let findings =
         vec![expectation_finding("lab2b_05_figure8", 4), rule_finding("lab2a_02_votes_once", 2, "E3")];
     [
-        line("01-votes-twice", MutantVerdict::Killed, found),
+        line("01-votes-twice", MutantVerdict::Killed, findings),
         line("02-longer-log-wins", MutantVerdict::Survived, vec![]),
     ]
 }
 
 fn mutant_results() -> ResultsByPackage {
-    let lines = [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant));
+    let lines = [Line::Matrix(header())].into_iter().chain(mutants().map(Line::Mutant));
     with_lines(ResultsByPackage::new(), lines)
 }
 
@@ -51,7 +51,7 @@ fn variant(verdict: VariantVerdict) -> VariantLine {
         verdict,
         runs: 31_000,
         findings: vec![],
-        compiler: None,
+        compiler_output: None,
         build_ms: 1,
         run_ms: 1,
     }
@@ -89,10 +89,10 @@ fn generated_mutants_are_summarized_by_part() {
 
 #[test]
 fn the_page_is_up_to_date_and_short() {
-    let all = results::load(&files()).expect("there are results");
+    let results = results::load(&files()).expect("there are results");
     let page = std::fs::read_to_string(root().join("grading/POWER.md")).expect("the page exists");
     assert!(
-        page == page::render(&all, &Summary::load(&files()).expect("a summary"), &files()),
+        page == page::render(&results, &Summary::load(&files()).expect("a summary"), &files()),
         "update it with `cargo kit page`"
     );
     assert!(page.lines().count() <= 150, "it has {} lines", page.lines().count());
@@ -101,43 +101,45 @@ fn the_page_is_up_to_date_and_short() {
 #[test]
 fn results_survive_a_round_trip() {
     for (package, results) in results::load(&files()).expect("there are results") {
-        let read: Results = serde_json::from_str(&results.to_json()).expect("it is valid JSON");
-        assert_eq!(read, results, "{package}");
-        let kept = &files()[&format!("grading/results/{package}.json")];
-        assert!(results.to_json().as_bytes() == kept, "{package}.json was edited by hand");
+        let parsed: Results = serde_json::from_str(&results.to_json()).expect("it is valid JSON");
+        assert_eq!(parsed, results, "{package}");
+        let stored = &files()[&format!("grading/results/{package}.json")];
+        assert!(results.to_json().as_bytes() == stored, "{package}.json was edited by hand");
     }
 }
 
 #[test]
 fn new_results_replace_only_their_own_kind() {
-    let all = mutant_results();
-    let later = Header { command: "cargo kit mutants --only 2".to_owned(), ..head() };
-    let found =
+    let results = mutant_results();
+    let later = Header { command: "cargo kit mutants --only 2".to_owned(), ..header() };
+    let killed =
         line("02-longer-log-wins", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E7")]);
-    let all = with_lines(all, [Line::Matrix(later), Line::Mutant(found)]);
-    let batches = &all["raft"].mutants;
-    let told: Vec<_> = batches
+    let results = with_lines(results, [Line::Matrix(later), Line::Mutant(killed)]);
+    let batches = &results["raft"].mutants;
+    let actual: Vec<_> = batches
         .iter()
-        .flat_map(|batch| batch.results.iter().map(|one| (&*batch.origin.command, &*one.id, one.seeds)))
+        .flat_map(|batch| {
+            batch.results.iter().map(|result| (&*batch.origin.command, &*result.id, result.seeds))
+        })
         .collect();
     let expected = [
         ("cargo kit mutants", "01-votes-twice", Some(2)),
         ("cargo kit mutants --only 2", "02-longer-log-wins", Some(1)),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(actual, expected);
     let first = &batches[0].results[0];
-    assert_eq!(first.named, [("E3".to_owned(), 1), ("scenario".to_owned(), 1)].into());
+    assert_eq!(first.detected_by, [("E3".to_owned(), 1), ("scenario".to_owned(), 1)].into());
     assert_eq!(first.scenarios, ["lab2a_02_votes_once", "lab2b_05_figure8"], "the fewest seeds first");
 }
 
 #[test]
 fn failures_and_survivors_are_listed() {
-    let all = mutant_results();
+    let results = mutant_results();
     let mut failed = variant(VariantVerdict::Failed);
     failed.findings.push(expectation_finding("lab2d_05_install_unreliable", 3));
-    let all = with_lines(all, [Line::Variants(head()), Line::Variant(failed)]);
-    assert!(page::section("raft", &all["raft"]).contains("What catches them: rule E3 (1)."));
-    let text = page::render(&all, &Summary::default(), &files());
+    let results = with_lines(results, [Line::Variants(header()), Line::Variant(failed)]);
+    assert!(page::section("raft", &results["raft"]).contains("What catches them: rule E3 (1)."));
+    let text = page::render(&results, &Summary::default(), &files());
     for part in [
         "1 of 2 planted bugs",
         "stored results, which exist for 2 of the ",
@@ -166,56 +168,59 @@ fn soak(version: u32, scenario: &str) -> String {
 #[test]
 fn soak_results_are_added() {
     let (_folder, file) = file(&soak(2, "lab2a_01_first_leader"));
-    let mut all = ResultsByPackage::new();
-    import::soak(&Course::discover().expect("a course"), &file, &mut all)
-        .unwrap_or_else(|stop| panic!("{stop}"));
-    let text = page::render(&all, &Summary::default(), &files());
+    let mut results = ResultsByPackage::new();
+    import::soak(&Course::discover().expect("a course"), &file, &mut results)
+        .unwrap_or_else(|error| panic!("{error}"));
+    let text = page::render(&results, &Summary::default(), &files());
     for part in [
         "9 runs of 1 scenarios, of which 1 failed: 1.0 days of virtual time. (Commit unknown.)",
         "**Failed:** `cargo labs replay lab2a_01_first_leader 7`",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
     }
-    assert_eq!(all["raft"].soak[0].origin.command, "cargo labs soak lab2a_01 --seeds 9");
+    assert_eq!(results["raft"].soak[0].origin.command, "cargo labs soak lab2a_01 --seeds 9");
 }
 
 #[test]
 fn unrelated_files_are_rejected() {
     let course = Course::discover().expect("a course");
     let unknown = line("77-gone", MutantVerdict::Survived, vec![]);
-    let some = Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..head() };
-    for (text, sentence) in [
+    let partial = Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };
+    for (text, expected) in [
         ("nonsense".to_owned(), "line 1: expected"),
         (
-            printed([Line::Variant(variant(VariantVerdict::Passed))]),
+            json_lines([Line::Variant(variant(VariantVerdict::Passed))]),
             "line 1: missing header line before the results",
         ),
-        (printed([Line::Matrix(head()), Line::Mutant(unknown)]), "line 2: 77-gone is not in grading/mutants"),
         (
-            printed([Line::Variants(some)]),
+            json_lines([Line::Matrix(header()), Line::Mutant(unknown)]),
+            "line 2: 77-gone is not in grading/mutants",
+        ),
+        (
+            json_lines([Line::Variants(partial)]),
             "it covers only some scenarios; run the command without --scenario",
         ),
     ] {
         let (_folder, file) = file(&text);
-        let stop = import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(sentence);
-        assert!(stop.code == 2 && stop.sentence.contains(sentence), "{sentence}\n{stop}");
+        let error = import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
+        assert!(error.code == 2 && error.sentence.contains(expected), "{expected}\n{error}");
     }
-    for (text, sentence) in [
+    for (text, expected) in [
         (soak(1, "lab2a_01_first_leader"), "it was written by a different version"),
         (soak(2, "lab2a_99_gone"), "unknown scenario lab2a_99_gone"),
         (String::new(), "is not the output of `cargo labs soak --format json`: EOF"),
     ] {
         let (_folder, file) = file(&text);
-        let stop = import::soak(&course, &file, &mut ResultsByPackage::new()).expect_err(sentence);
-        assert!(stop.code == 2 && stop.sentence.contains(sentence), "{sentence}\n{stop}");
+        let error = import::soak(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
+        assert!(error.code == 2 && error.sentence.contains(expected), "{expected}\n{error}");
     }
 }
 
 #[test]
 fn a_bug_costs_the_points_of_the_failed_tests() {
     let page = |mutant: MutantLine| {
-        let all = with_lines(ResultsByPackage::new(), [Line::Matrix(head()), Line::Mutant(mutant)]);
-        page::render(&all, &Summary::default(), &files()) + &page::section("raft", &all["raft"])
+        let results = with_lines(ResultsByPackage::new(), [Line::Matrix(header()), Line::Mutant(mutant)]);
+        page::render(&results, &Summary::default(), &files()) + &page::section("raft", &results["raft"])
     };
     let [killed, survived] = mutants();
     let complete = page(killed);

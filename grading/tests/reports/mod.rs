@@ -34,25 +34,26 @@ fn report(text: &str) -> &str {
 fn check_report(report: &str) -> Option<String> {
     // Lines that are meant to be copied are never wrapped.
     let copied = |line: &&str| line.contains("cargo ") || line.contains("target/raftlab/");
-    let widest = report.lines().filter(|line| !copied(line)).map(|line| line.chars().count()).max();
+    let max_width = report.lines().filter(|line| !copied(line)).map(|line| line.chars().count()).max();
     let (name, seed) = parse_run(report)?;
     let parts = ["\n  tried  ", &format!("\n  replay      cargo labs replay {name} {seed}\n")];
     // The expected behaviour, the contradicting evidence or, for a panic, the preceding events.
-    let answered = ["\n  should  ", "\n  but  ", "\n  before  "].iter().any(|part| report.contains(part));
+    let has_expectation =
+        ["\n  should  ", "\n  but  ", "\n  before  "].iter().any(|part| report.contains(part));
     // A citation may wrap onto the next line.
     let words = report.split_whitespace().collect::<Vec<&str>>().join(" ");
-    let sourced =
+    let has_source =
         ["§", "Figure", "the course's design", "Raft", "Lab 1"].iter().any(|source| words.contains(source));
-    if widest > Some(MAX_COLUMNS) {
-        Some(format!("has a line of {} columns", widest.unwrap_or_default()))
+    if max_width > Some(MAX_COLUMNS) {
+        Some(format!("has a line of {} columns", max_width.unwrap_or_default()))
     } else if report.lines().count() > MAX_LINES {
         Some(format!("has {} lines, which is more than a screen", report.lines().count()))
     } else if let Some(part) = parts.iter().find(|part| !report.contains(**part)) {
         Some(format!("lacks {part:?}"))
-    } else if !answered {
+    } else if !has_expectation {
         Some("does not describe the expected behaviour".to_owned())
     } else {
-        (!sourced).then(|| "does not say where to read about it".to_owned())
+        (!has_source).then(|| "does not say where to read about it".to_owned())
     }
 }
 
@@ -62,21 +63,21 @@ fn every_report_belongs_to_a_mutant_and_fits_a_screen() {
     let mutants = corpus::mutants(&files).expect("the mutants are valid");
     let texts = load_reports();
     assert!(texts.len() >= 20, "there are only {}", texts.len());
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (name, text) in &texts {
         let Some(mutant) = mutants.iter().find(|mutant| mutant.id == mutant_of(name)) else {
-            complaints.push(format!("{name} does not belong to a mutant"));
+            problems.push(format!("{name} does not belong to a mutant"));
             continue;
         };
         if !text.starts_with(&format!("{}\n", header(mutant))) {
-            complaints.push(format!("{name} describes a different bug than its mutant"));
+            problems.push(format!("{name} describes a different bug than its mutant"));
         }
         if parse_run(text).is_none() {
-            complaints.push(format!("{name} does not name its run"));
+            problems.push(format!("{name} does not name its run"));
         }
-        complaints.extend(check_report(report(text)).map(|what| format!("{name} {what}")));
+        problems.extend(check_report(report(text)).map(|problem| format!("{name} {problem}")));
     }
-    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+    assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
 #[test]
@@ -87,15 +88,15 @@ fn unused_messages_are_listed() {
         fn check() { unmet("§5.2", format!("{leader} sent {count} messages."), "At most ten are needed.") }
     "#;
     let files = Files::from([("raft/tests/labs/a.rs".to_owned(), source.into())]);
-    let unmet = |reports: &[&str]| {
+    let untriggered = |reports: &[&str]| {
         let reports: Vec<String> = reports.iter().map(|report| (*report).to_owned()).collect();
         untriggered_messages(&files, &reports).expect("the source is valid Rust")
     };
     let second = "raft/tests/labs/a.rs: At most ten are needed.";
-    assert_eq!(unmet(&["happened s1 sent 40 messages."]), (2, vec![second.to_owned()]));
-    assert_eq!(unmet(&["s1 sent 40 messages. should At most ten are needed."]), (2, vec![]));
+    assert_eq!(untriggered(&["happened s1 sent 40 messages."]), (2, vec![second.to_owned()]));
+    assert_eq!(untriggered(&["s1 sent 40 messages. should At most ten are needed."]), (2, vec![]));
     assert_eq!(
-        unmet(&["s1 sent nothing.", "40 messages."]).1.len(),
+        untriggered(&["s1 sent nothing.", "40 messages."]).1.len(),
         2,
         "a message must occur within one report"
     );

@@ -22,40 +22,50 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     // A group name expands to all of its members.
     let ids: Vec<String> =
         show::rows(&store, &arguments.student)?.into_iter().map(|row| row.member.id).collect();
-    let parts: BTreeSet<String> = Kit::discover()?.list.parts.into_iter().map(|part| part.lab).collect();
+    let parts: BTreeSet<String> =
+        Kit::discover()?.student_files.parts.into_iter().map(|part| part.lab).collect();
     // Points can also be given for a whole lab.
     let labs = parts.iter().map(|part| lab(part).to_owned());
     let parts: Vec<String> = parts.iter().cloned().chain(labs).collect();
     let part = arguments.part.to_lowercase();
     let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;
-    let mut known = None;
+    let mut existing = None;
     for id in &ids {
-        let new =
-            Adjustment { id: id.clone(), part: part.clone(), points, why: arguments.why.clone(), date: None };
+        let new = Adjustment {
+            id: id.clone(),
+            part: part.clone(),
+            points,
+            reason: arguments.reason.clone(),
+            date: None,
+        };
         new.check(&ids, &parts).map_err(CliError::usage)?;
         match Adjustments::append(&store.path, new).map_err(CliError::usage)? {
-            AppendOutcome::Duplicate(one) => known = Some(one),
+            AppendOutcome::Duplicate(adjustment) => existing = Some(adjustment),
             AppendOutcome::New => {}
         }
     }
-    let book = summary::write(&store)?;
-    summary::warn(&book);
-    if let Some(one) = known {
+    let gradebook = summary::write(&store)?;
+    summary::warn(&gradebook);
+    if let Some(existing) = existing {
         return Err(CliError::usage(format!(
             "{} already has this adjustment (added {}). To apply it again, give a different reason",
-            one.id,
-            one.date.as_deref().unwrap_or("before")
+            existing.id,
+            existing.date.as_deref().unwrap_or("before")
         )));
     }
     let name = if part == TOTAL { "" } else { &part };
-    for row in book.rows.iter().filter(|row| ids.contains(&row.member.id)) {
-        let Points { points, open, .. } = row.points(name);
-        let open = if open > 0.0 {
-            format!("; {} points are not graded yet", format_points(open))
+    for row in gradebook.rows.iter().filter(|row| ids.contains(&row.member.id)) {
+        let Points { points, ungraded, .. } = row.points(name);
+        let ungraded_note = if ungraded > 0.0 {
+            format!("; {} points are not graded yet", format_points(ungraded))
         } else {
             String::new()
         };
-        say!("{} now has {} points for {part}{open}.", row.member.display_name(), format_points(points));
+        say!(
+            "{} now has {} points for {part}{ungraded_note}.",
+            row.member.display_name(),
+            format_points(points)
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

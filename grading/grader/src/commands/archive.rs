@@ -32,19 +32,19 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let kit = files::read_workspace(&Workspace::current()?.root).map_err(CliError::failed)?;
     let paths = files::paths_below(&store.path).map_err(CliError::failed)?;
     let grades = files::read(&store.path, paths).map_err(CliError::failed)?;
-    let place = &arguments.file;
-    write(place, &[("grades", &grades), ("kit", &kit)])
-        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", place.display())))?;
+    let path = &arguments.file;
+    write(path, &[("grades", &grades), ("kit", &kit)])
+        .map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))?;
     say!(
         "{} contains the grades, the submissions and the kit. Do not share it: kit/ includes the solution.",
-        place.display()
+        path.display()
     );
     Ok(ExitCode::SUCCESS)
 }
 
 /// Writes an archive. The output is deterministic.
-fn write(place: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
-    let part = place.with_extension("part");
+fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
+    let part = path.with_extension("part");
     let mut archive = tar::Builder::new(GzEncoder::new(File::create(&part)?, Compression::default()));
     for (folder, files) in folders {
         for (path, bytes) in *files {
@@ -55,22 +55,22 @@ fn write(place: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
         }
     }
     archive.into_inner()?.finish()?.sync_all()?;
-    std::fs::rename(&part, place)
+    std::fs::rename(&part, path)
 }
 
 /// Unpacks an archive into the folder and opens its grades.
 fn unpack(file: &Path, folder: &Path) -> Result<Store, CliError> {
-    let unreadable = |why: std::io::Error| {
+    let read_error = |error: std::io::Error| {
         CliError::usage(format!(
-            "{} is not an archive written by `cargo grade archive`: {why}",
+            "{} is not an archive written by `cargo grade archive`: {error}",
             file.display()
         ))
     };
-    tar::Archive::new(GzDecoder::new(File::open(file).map_err(unreadable)?))
+    tar::Archive::new(GzDecoder::new(File::open(file).map_err(read_error)?))
         .unpack(folder)
-        .map_err(unreadable)?;
+        .map_err(read_error)?;
     Store::open(&folder.join("grades"))
-        .map_err(|_| unreadable(std::io::Error::other("it contains no grades")))
+        .map_err(|_| read_error(std::io::Error::other("it contains no grades")))
 }
 
 /// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The existing grades are
@@ -78,7 +78,7 @@ fn unpack(file: &Path, folder: &Path) -> Result<Store, CliError> {
 pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
     let folder = tempfile::tempdir()
-        .map_err(|why| CliError::failed(format!("cannot create a temporary folder: {why}")))?;
+        .map_err(|error| CliError::failed(format!("cannot create a temporary folder: {error}")))?;
     let old = if class.is_dir() { Store::open(class)? } else { unpack(class, folder.path())? };
     if old.path.canonicalize().is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new)) {
         return Err(CliError::usage(
@@ -99,9 +99,9 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     if !arguments.part.is_empty() {
         before.iter_mut().chain(&mut after).for_each(|row| row.keep_parts(&arguments.part));
     }
-    let (text, falls) = diff::changes(&before, &after);
+    let (text, has_dropped) = diff::changes(&before, &after);
     say!("\nCompared with {}:\n{text}", class.display());
-    Ok(ExitCode::from(u8::from(falls)))
+    Ok(ExitCode::from(u8::from(has_dropped)))
 }
 
 /// Grades the stored files again, with the times that were stored for them.
@@ -123,19 +123,21 @@ fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> R
         sandbox: arguments.sandbox,
         solved: None,
     };
-    let book = Regrade::load(old, &students)?.grade(new, options)?;
-    summary::report(new, &book);
-    let lacks_time = |row: &Row| {
+    let gradebook = Regrade::load(old, &students)?.grade(new, options)?;
+    summary::report(new, &gradebook);
+    let is_missing_time = |row: &Row| {
         let mut parts = row.student.parts.keys();
-        parts.any(|part| book.rubric.deadlines.contains_key(part) && !row.member.timing.contains_key(part))
+        parts.any(|part| {
+            gradebook.rubric.deadlines.contains_key(part) && !row.member.timing.contains_key(part)
+        })
     };
-    if book.rows.iter().any(lacks_time) {
+    if gradebook.rows.iter().any(is_missing_time) {
         say!(
             "\nThese grades do not record when the work was handed in. To also see the effect of earlier commits, \
              extensions and missing times, add --class with the folder of the submissions."
         );
     }
-    Ok(book)
+    Ok(gradebook)
 }
 
 /// Runs `cargo grade run` on a copy of the grades, for the parts that have been graded.
@@ -152,7 +154,7 @@ fn rehearse_run(
     let graded = old.students()?.into_iter().flat_map(|student| student.parts);
     let graded = graded.filter(|(part, _)| is_selected(part, &arguments.part));
     let is_secret: BTreeMap<String, bool> =
-        graded.map(|(part, result)| (part, result.terms.seeds.secret)).collect();
+        graded.map(|(part, result)| (part, result.conditions.seeds.secret)).collect();
     for is_final in [false, true] {
         let part: Vec<String> =
             is_secret.keys().filter(|part| is_secret[*part] == is_final).cloned().collect();

@@ -24,18 +24,18 @@ use std::process::ExitCode;
 pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let student = show::student(&store, &arguments.student)?;
-    let place = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&student.id));
-    ensure_empty(&place, "Choose a different folder with --out, or delete it")?;
+    let folder = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&student.id));
+    ensure_empty(&folder, "Choose a different folder with --out, or delete it")?;
     let kit = Kit::discover()?;
     if !KitArtifacts::judge_path(&kit).is_file() {
         note!("the kit has changed since the last grading run; rebuilding it first");
         let sandbox = Sandbox::best().map_err(CliError::usage)?;
         KitArtifacts::load_or_build(&kit, &Workshop::acquire(&kit.root, &sandbox)?)?;
     }
-    write(&kit, &store, &student, &place)?;
-    say!("{} contains the starter code with the files submitted by {}.", place.display(), student.id);
+    write(&kit, &store, &student, &folder)?;
+    say!("{} contains the starter code with the files submitted by {}.", folder.display(), student.id);
     if let Some(command) = student.first_problem().and_then(TestResult::replay_command) {
-        let folder = place.to_string_lossy();
+        let folder = folder.to_string_lossy();
         say!("To reproduce the first failure:\n\n  cd {} && {command}", shell_word(&folder));
     }
     Ok(ExitCode::SUCCESS)
@@ -43,19 +43,19 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
 
 /// Writes the starter code and this student's files to `place`, configured to run programs in the sandbox. Reuses
 /// existing build artifacts.
-pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, place: &Path) -> Result<(), CliError> {
-    let own = store.load_graded_files(student)?;
-    let mut tree = kit.for_files(&own)?.starter;
-    tree.extend(own);
-    std::fs::create_dir_all(place)
-        .map_err(|why| CliError::usage(format!("cannot create {}: {why}", place.display())))?;
-    files::mirror(&tree, place).map_err(CliError::failed)?;
+pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, folder: &Path) -> Result<(), CliError> {
+    let student_files = store.load_graded_files(student)?;
+    let mut tree = kit.for_files(&student_files)?.starter;
+    tree.extend(student_files);
+    std::fs::create_dir_all(folder)
+        .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
+    files::mirror(&tree, folder).map_err(CliError::failed)?;
     // All checkouts share one target directory, so common crates are built only once.
     let target = targets::directory(&kit.root).join("checkouts");
-    let config = place.join(".cargo/config.toml");
+    let config = folder.join(".cargo/config.toml");
     let text = std::fs::read_to_string(&config).unwrap_or_default();
     let path = serde_json::to_string(&target.to_string_lossy()).unwrap_or_default();
     let runner = locked::cargo_config(&KitArtifacts::judge_path(kit))?;
     std::fs::write(&config, format!("{text}\n[build]\ntarget-dir = {path}\n{runner}"))
-        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", config.display())))
+        .map_err(|error| CliError::failed(format!("cannot write {}: {error}", config.display())))
 }

@@ -48,11 +48,11 @@ impl Lists {
 /// Runs `run`.
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
-    let mut found = intake::find(&arguments.class).map_err(CliError::usage)?;
-    let list = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
+    let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
+    let class_list_path = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
     // Unlike the class list, times belong to one download, so they are not looked for in the grades folder.
     let times = naming::find_file(&arguments.class, TIMES).map_err(CliError::usage)?;
-    let files = Lists { people: list, times: arguments.times.clone().or(times) };
+    let files = Lists { people: class_list_path, times: arguments.times.clone().or(times) };
     let store = Store::planned(&arguments.out)?;
     if !arguments.dry_run {
         Store::create(&arguments.out)?;
@@ -72,71 +72,80 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     };
     let rubric = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
     // If the file has been removed, the rules from the last run still apply.
-    let read = |tests: &[Listed]| match &rubric {
+    let read_rubric = |tests: &[Listed]| match &rubric {
         Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
         None => Ok(store.read_json(gradebook::RUBRIC)?.unwrap_or_default()),
     };
     // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
     let mut tests = KitArtifacts::tests_in_handouts(&kit);
     OriginalTests::from_results(&graded).restore(&mut tests);
-    let planned = read(&tests)?;
+    let planned = read_rubric(&tests)?;
     files.load(&planned)?;
     if arguments.dry_run {
         let (parts, _) = options.check(&kit)?;
-        let (_, linked) = match_submissions(&mut found, &files, &planned, &kit)?;
+        let (_, matches) = match_submissions(&mut contents, &files, &planned, &kit)?;
         // By this point, every check that could abort a real run has passed.
-        dry_run::print(&found, &linked, &kit.list, &planned, &parts);
+        dry_run::print(&contents, &matches, &kit.student_files, &planned, &parts);
         return Ok(ExitCode::SUCCESS);
     }
-    let mut ready = PreparedKit::new(kit, options)?;
-    ready.restrict_tests(&graded);
-    let mut rubric = read(&ready.prepared.listed)?;
-    ready.allowance = CourseLimits::from_rubric(&rubric);
+    let mut prepared_kit = PreparedKit::new(kit, options)?;
+    prepared_kit.restrict_tests(&graded);
+    let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
+    prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = rubric.seeds.unwrap_or(SEEDS);
     let seeds = match arguments.is_final {
-        true => SeedsByPart::secret(&ready.kit, &store, count)?,
-        false => SeedsByPart::public(&ready.kit, count),
+        true => SeedsByPart::secret(&prepared_kit.kit, &store, count)?,
+        false => SeedsByPart::public(&prepared_kit.kit, count),
     };
-    let (list, linked) = match_submissions(&mut found, &files, &rubric, &ready.kit)?;
-    if let Some(list) = list {
-        rubric.semicolons = list.semicolons;
+    let (class_list, matches) = match_submissions(&mut contents, &files, &rubric, &prepared_kit.kit)?;
+    if let Some(class_list) = class_list {
+        rubric.semicolons = class_list.semicolons;
     }
-    Gradebook::save_class(&store, &rubric, &linked, &found.submissions, &ready.parts)?;
-    let submissions = machines::select_submissions(&arguments.machines, &store, found.submissions)?;
+    Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &prepared_kit.parts)?;
+    let submissions = machines::select_submissions(&arguments.machines, &store, contents.submissions)?;
     let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
-    diff::report(&store, &ready.grade(&store, seeds, &work)?, &before);
+    diff::report(&store, &prepared_kit.grade(&store, seeds, &work)?, &before);
     Ok(ExitCode::SUCCESS)
 }
 
 /// Matches submissions to students, and prints notes about anything unusual in the class.
 fn match_submissions(
-    found: &mut ClassContents,
+    contents: &mut ClassContents,
     files: &Lists,
     rubric: &Rubric,
     kit: &Kit,
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
     rubric.notes.iter().for_each(|note| note!("{note}"));
     let zone = rubric.time_zone();
-    let zoneless = found.submissions.iter_mut().map(|one| one.set_zone(&zone)).filter(|one| *one).count();
-    if zoneless > 0 && rubric.zone.is_none() && !rubric.deadlines.is_empty() && rubric.notes.is_empty() {
+    let without_zone = contents
+        .submissions
+        .iter_mut()
+        .map(|submission| submission.set_zone(&zone))
+        .filter(|was_changed| *was_changed)
+        .count();
+    if without_zone > 0 && rubric.zone.is_none() && !rubric.deadlines.is_empty() && rubric.notes.is_empty() {
         note!(
             "the platform's timestamps have no time zone, so they are interpreted in this machine's local time. To \
              set the course's time zone, add a line such as `zone = \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
-    let (list, times) = files.load(rubric)?;
+    let (class_list, times) = files.load(rubric)?;
     if let Some(times) = times {
-        let owners = people::link(list.as_ref(), &found.submissions);
-        found.notes.extend(times.apply(&mut found.submissions, &owners));
+        let owners = people::link(class_list.as_ref(), &contents.submissions);
+        contents.notes.extend(times.apply(&mut contents.submissions, &owners));
     }
     if !rubric.deadlines.is_empty() {
-        found.submissions.iter_mut().for_each(|submission| submission.find_time_inside(&kit.list));
+        contents
+            .submissions
+            .iter_mut()
+            .for_each(|submission| submission.find_time_inside(&kit.student_files));
     }
     // The times decide which of a team's submissions counts.
-    let linked = people::link(list.as_ref(), &found.submissions);
-    let about_list = list.iter().flat_map(|list| list.notes.iter().chain(&list.deadline_notes));
-    found.notes.iter().chain(about_list).chain(&linked.notes).for_each(|note| note!("{note}"));
-    Ok((list, linked))
+    let matches = people::link(class_list.as_ref(), &contents.submissions);
+    let list_notes =
+        class_list.iter().flat_map(|class_list| class_list.notes.iter().chain(&class_list.deadline_notes));
+    contents.notes.iter().chain(list_notes).chain(&matches.notes).for_each(|note| note!("{note}"));
+    Ok((class_list, matches))
 }
 
 /// Returns the last part whose solution has been released. An earlier run's `--solved` still applies, because a release
@@ -148,14 +157,14 @@ pub fn last_released_part(arguments: &RunArguments, graded: &[Student]) -> Resul
     let mut solved = arguments.solved.clone();
     let results = graded.iter().flat_map(|student| &student.parts);
     for (part, result) in results.filter(|(part, _)| is_selected(part, &arguments.part)) {
-        if result.terms.seeds.secret && !arguments.is_final {
+        if result.conditions.seeds.secret && !arguments.is_final {
             return Err(CliError::usage(format!(
                 "{} contains final grades for {part}, which this run would replace. Add --final, grade other parts \
                  with --part, or choose a different folder with --out",
                 arguments.out.display()
             )));
         }
-        solved = solved.max(result.terms.solved.clone());
+        solved = solved.max(result.conditions.solved.clone());
     }
     if let Some(part) = solved.as_ref().filter(|_| solved != arguments.solved) {
         note!(
@@ -168,16 +177,16 @@ pub fn last_released_part(arguments: &RunArguments, graded: &[Student]) -> Resul
 /// Returns the file given on the command line, or else the file with this name next to the submissions or in the grades
 /// folder.
 fn find_optional_file(
-    named: Option<&Path>,
+    explicit_path: Option<&Path>,
     name: &str,
     arguments: &RunArguments,
 ) -> Result<Option<PathBuf>, CliError> {
-    if let Some(named) = named {
-        return Ok(Some(named.to_owned()));
+    if let Some(explicit_path) = explicit_path {
+        return Ok(Some(explicit_path.to_owned()));
     }
-    let beside = naming::find_file(&arguments.class, name).map_err(CliError::usage)?;
-    if beside.is_some() {
-        Ok(beside)
+    let next_to_submissions = naming::find_file(&arguments.class, name).map_err(CliError::usage)?;
+    if next_to_submissions.is_some() {
+        Ok(next_to_submissions)
     } else {
         naming::find_file(&arguments.out, name).map_err(CliError::usage)
     }

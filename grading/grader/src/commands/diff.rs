@@ -22,10 +22,10 @@ const MIN_DIFFERENCE: f64 = 0.005;
 /// # Errors
 /// Returns an error if either folder contains no grades.
 pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
-    let [old, new] = [&arguments.old, &arguments.new].map(|place| Gradebook::load(&Store::open(place)?));
-    let (text, falls) = changes(&old?.rows, &new?.rows);
+    let [old, new] = [&arguments.old, &arguments.new].map(|path| Gradebook::load(&Store::open(path)?));
+    let (text, has_dropped) = changes(&old?.rows, &new?.rows);
     say!("{}", text.trim_end_matches('\n'));
-    Ok(ExitCode::from(u8::from(falls)))
+    Ok(ExitCode::from(u8::from(has_dropped)))
 }
 
 /// Describes every changed grade and the reasons for the change. Also returns whether any grade dropped.
@@ -36,20 +36,20 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     let old = by_id(old);
     let new = by_id(new);
     let mut out = String::new();
-    let mut falls = 0;
-    let mut same = 0;
+    let mut has_dropped = 0;
+    let mut unchanged = 0;
     let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
     for id in ids {
         match (old.get(id), new.get(id)) {
             (Some(before), Some(after)) => match student_changes(before, after) {
-                None => same += 1,
+                None => unchanged += 1,
                 Some((text, is_lower)) => {
                     out.push_str(&text);
-                    falls += usize::from(is_lower);
+                    has_dropped += usize::from(is_lower);
                 }
             },
             (Some(_), None) => {
-                falls += 1;
+                has_dropped += 1;
                 let _ = writeln!(out, "! {id}: graded before, but not now");
             }
             (None, _) => {
@@ -57,21 +57,21 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
             }
         }
     }
-    let verdict = if falls == 0 {
+    let verdict = if has_dropped == 0 {
         "no grade is lower".to_owned()
     } else {
-        format!("lower grades: {falls}, marked with !")
+        format!("lower grades: {has_dropped}, marked with !")
     };
     let separator = if out.is_empty() { "" } else { "\n" };
-    let _ = writeln!(out, "{separator}{same} of {} unchanged; {verdict}.", old.len());
-    (out, falls > 0)
+    let _ = writeln!(out, "{separator}{unchanged} of {} unchanged; {verdict}.", old.len());
+    (out, has_dropped > 0)
 }
 
 /// Prints the grades, and the changes since `before`.
-pub fn report(store: &Store, book: &Gradebook, before: &[Row]) {
-    summary::report(store, book);
+pub fn report(store: &Store, gradebook: &Gradebook, before: &[Row]) {
+    summary::report(store, gradebook);
     if !before.is_empty() {
-        say!("\n{}", changes_since(before, &book.rows).trim_end_matches('\n'));
+        say!("\n{}", changes_since(before, &gradebook.rows).trim_end_matches('\n'));
     }
 }
 
@@ -89,7 +89,7 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
         // A part also counts as changed if it was ungraded and now scores zero.
         let is_changed = |part: &str| {
             let [old, new] = [old, new].map(|row| row.points(part));
-            differs(old.points, new.points) || differs(old.open, new.open)
+            differs(old.points, new.points) || differs(old.ungraded, new.ungraded)
         };
         let Some((text, _)) =
             student_changes(old, new).filter(|_| is_changed("") || parts().any(|part| is_changed(part)))
@@ -132,9 +132,9 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
             let earlier = previous.results.iter().find(|earlier| earlier.test == result.test);
             reasons.push_str(&test_change(earlier, result).unwrap_or_default());
         }
-        let is_left = |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
-        for gone in previous.results.iter().filter(|earlier| !is_left(earlier)) {
-            let _ = writeln!(reasons, "      {}: this test no longer exists", gone.test);
+        let still_exists = |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
+        for removed in previous.results.iter().filter(|earlier| !still_exists(earlier)) {
+            let _ = writeln!(reasons, "      {}: this test no longer exists", removed.test);
         }
         let [old, new] =
             [previous, part].map(|part| part.ceiling.as_ref().map(|_| ceiling::ceiling_message(name, part)));
@@ -154,9 +154,16 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
             let _ = writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
         }
     }
-    for (one, other, word) in [(before, after, "no longer "), (after, before, "")] {
-        for gift in one.adjustments.iter().filter(|gift| !other.adjustments.contains(gift)) {
-            let _ = writeln!(reasons, "      {word}{} for {}: {}", gift.signed_points(), gift.part, gift.why);
+    for (row, other, word) in [(before, after, "no longer "), (after, before, "")] {
+        for adjustment in row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment))
+        {
+            let _ = writeln!(
+                reasons,
+                "      {word}{} for {}: {}",
+                adjustment.signed_points(),
+                adjustment.part,
+                adjustment.reason
+            );
         }
     }
     if reasons.is_empty() {
@@ -167,8 +174,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     }
     // Flags a part whose points dropped even if newly graded parts raise the total. Points that are now ungraded are
     // not lost yet, but need attention.
-    let falls = |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
-    let is_lower = falls("") || parts.iter().any(|name| falls(name));
+    let has_dropped = |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
+    let is_lower = has_dropped("") || parts.iter().any(|name| has_dropped(name));
     let mark = if is_lower { "!" } else { " " };
     let [old, new] = [before, after].map(|row| row.points("").format_short());
     let name = text::single_line(&after.member.display_name());
@@ -176,8 +183,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
 }
 
 /// Returns whether points differ by more than a rounding error.
-fn differs(one: f64, other: f64) -> bool {
-    (one - other).abs() > MIN_DIFFERENCE
+fn differs(left: f64, other: f64) -> bool {
+    (left - other).abs() > MIN_DIFFERENCE
 }
 
 /// Describes how a test's contribution to the grade has changed.
@@ -187,7 +194,7 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
         Status::Failed => "failed",
         Status::NotGraded => "not graded",
     };
-    let line = |what: String| Some(format!("      {}: {what}\n", after.test));
+    let line = |change: String| Some(format!("      {}: {change}\n", after.test));
     let reason = |result: &TestResult| match &result.reason {
         Some(reason) => format!(" ({})", text::single_line(reason)),
         None => String::new(),
@@ -195,8 +202,8 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
     match before {
         None => line(format!("new test, {}{}", word(after.status), reason(after))),
         Some(before) if before.status != after.status => {
-            let why = if after.status == Status::Passed { reason(before) } else { reason(after) };
-            line(format!("{} → {}{why}", word(before.status), word(after.status)))
+            let reason = if after.status == Status::Passed { reason(before) } else { reason(after) };
+            line(format!("{} → {}{reason}", word(before.status), word(after.status)))
         }
         Some(before) if before.worth != after.worth => line(format!(
             "now worth {} points, previously {}",
@@ -211,15 +218,19 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
 fn condition_changes(before: &PartResult, after: &PartResult) -> String {
     let differences = [
         (before.files != after.files, "different files were submitted"),
-        (before.terms.kit != after.terms.kit, "the kit has changed"),
-        (before.terms.seeds != after.terms.seeds, "the seeds were different"),
-        (before.terms.solved != after.terms.solved, "solutions had been released up to a different part"),
-        (before.terms.sandbox != after.terms.sandbox, "the sandbox was different"),
+        (before.conditions.kit != after.conditions.kit, "the kit has changed"),
+        (before.conditions.seeds != after.conditions.seeds, "the seeds were different"),
+        (
+            before.conditions.solved != after.conditions.solved,
+            "solutions had been released up to a different part",
+        ),
+        (before.conditions.sandbox != after.conditions.sandbox, "the sandbox was different"),
     ];
-    let all: Vec<&str> = differences.iter().filter_map(|(differs, text)| differs.then_some(*text)).collect();
-    if all.is_empty() {
+    let changes: Vec<&str> =
+        differences.iter().filter_map(|(differs, text)| differs.then_some(*text)).collect();
+    if changes.is_empty() {
         String::new()
     } else {
-        format!("      Differences between the runs: {}.\n", all.join(", "))
+        format!("      Differences between the runs: {}.\n", changes.join(", "))
     }
 }

@@ -14,52 +14,55 @@ use unicode_width::UnicodeWidthStr;
 
 /// Prints the submissions, the rules, and what is doubtful about the times. `parts` are those that would be graded.
 pub fn print(
-    found: &ClassContents,
-    linked: &MatchedClass,
-    list: &StudentFiles,
+    contents: &ClassContents,
+    matches: &MatchedClass,
+    student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
 ) {
-    say!("{}", table(found, linked, list, rubric, parts).trim_end());
+    say!("{}", table(contents, matches, student_files, rubric, parts).trim_end());
     rules(rubric).iter().for_each(|rule| say!("{rule}"));
     let row = |student: MatchedStudent| {
         let submission =
-            found.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref())?;
+            contents.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref())?;
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
         parts.iter().for_each(|part| member.record_submission(part, &student.person, submission, rubric));
         Some(Row { member, ..Row::default() })
     };
-    let rows = with_unlisted(linked, &found.submissions).into_iter().filter_map(row).collect();
-    let book = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
-    book.time_notes().iter().for_each(|note| note!("{note}"));
+    let rows = with_unlisted(matches, &contents.submissions).into_iter().filter_map(row).collect();
+    let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
+    gradebook.time_notes().iter().for_each(|note| note!("{note}"));
 }
 
 /// Returns one line for each student, and one for each submission that matches no student. It says for each deadline of
 /// these parts how late the submission is.
 pub fn table(
-    found: &ClassContents,
-    linked: &MatchedClass,
-    list: &StudentFiles,
+    contents: &ClassContents,
+    matches: &MatchedClass,
+    student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
 ) -> String {
-    let mut all = with_unlisted(linked, &found.submissions);
-    all[linked.people.len()..].iter_mut().for_each(|unlisted| unlisted.person.id = "?".to_owned());
-    let who = |one: &MatchedStudent| one_line(format!("{}  {}", one.person.id, one.person.name).trim_end());
-    let widest = all.iter().map(|one| who(one).width()).max().unwrap_or(0);
-    let line = |one: &MatchedStudent| {
-        let submission = found.submissions.iter().find(|other| Some(&other.id) == one.submission.as_ref());
-        let what = match submission {
+    let mut students = with_unlisted(matches, &contents.submissions);
+    students[matches.people.len()..].iter_mut().for_each(|unlisted| unlisted.person.id = "?".to_owned());
+    let label = |student: &MatchedStudent| {
+        one_line(format!("{}  {}", student.person.id, student.person.name).trim_end())
+    };
+    let max_width = students.iter().map(|student| label(student).width()).max().unwrap_or(0);
+    let line = |student: &MatchedStudent| {
+        let submission =
+            contents.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref());
+        let description = match submission {
             None => "nothing".to_owned(),
             Some(submission) => {
-                describe(submission, list, rubric)
-                    + &describe_deadlines(&one.person, submission, list, rubric, parts)
+                describe(submission, student_files, rubric)
+                    + &describe_deadlines(&student.person, submission, student_files, rubric, parts)
             }
         };
-        let who = who(one);
-        format!("{who}{}  {what}\n", " ".repeat(widest - who.width()))
+        let label = label(student);
+        format!("{label}{}  {description}\n", " ".repeat(max_width - label.width()))
     };
-    all.iter().map(line).collect()
+    students.iter().map(line).collect()
 }
 
 /// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per line.
@@ -83,15 +86,15 @@ pub fn rules(rubric: &Rubric) -> Vec<String> {
 }
 
 /// Describes a submission: its name, time and contents.
-fn describe(submission: &Submission, list: &StudentFiles, rubric: &Rubric) -> String {
-    let taken = intake::extract(submission, list);
+fn describe(submission: &Submission, student_files: &StudentFiles, rubric: &Rubric) -> String {
+    let extracted = intake::extract(submission, student_files);
     let name = submission.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let time = submission.submitted().map(|submitted| {
         format!(", {} by {}", format_time(&rubric.time_zone(), submitted.time), submitted.source)
     });
     let late = if submission.marked_late { ", late" } else { "" };
-    let files = match (&taken.review_reason, taken.files.len()) {
-        (Some(why), _) => format!("held: {why}"),
+    let files = match (&extracted.review_reason, extracted.files.len()) {
+        (Some(reason), _) => format!("held: {reason}"),
         (None, 1) => "1 file".to_owned(),
         (None, count) => format!("{count} files"),
     };
@@ -102,7 +105,7 @@ fn describe(submission: &Submission, list: &StudentFiles, rubric: &Rubric) -> St
 fn describe_deadlines(
     person: &Person,
     submission: &Submission,
-    list: &StudentFiles,
+    student_files: &StudentFiles,
     rubric: &Rubric,
     parts: &[String],
 ) -> String {
@@ -115,10 +118,10 @@ fn describe_deadlines(
     let zone = rubric.time_zone();
     let history = OnceCell::new();
     // The files of the last commit before a deadline.
-    let on_time = |due| {
-        let history = history.get_or_init(|| History::of(submission, list)).as_ref()?;
+    let last_on_time_version = |due| {
+        let history = history.get_or_init(|| History::for_submission(submission, student_files)).as_ref()?;
         let last = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
-        Some((history.files(last.commit.as_ref()?, list)?.files, format_time(&zone, last.time)))
+        Some((history.files(last.commit.as_ref()?, student_files)?.files, format_time(&zone, last.time)))
     };
     let mut text = String::new();
     for ((due, deadline), group) in &groups {
@@ -136,8 +139,8 @@ fn describe_deadlines(
             Some(0) => "on time".to_owned(),
             Some(days) => {
                 let late = format!("{days} day{} late", if days == 1 { "" } else { "s" });
-                match on_time(*due) {
-                    Some((files, time)) if files == intake::extract(submission, list).files => {
+                match last_on_time_version(*due) {
+                    Some((files, time)) if files == intake::extract(submission, student_files).files => {
                         format!("on time, unchanged since the commit of {time}")
                     }
                     Some((_, time)) => format!("{late}, unless the commit of {time} earns as much"),

@@ -19,19 +19,19 @@ const HALF_SOLVED_PART: &str = "lab2b";
 /// # Errors
 /// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
-    let place = &arguments.out;
-    ensure_empty(place, "Choose a different folder with --out")?;
+    let folder = &arguments.out;
+    ensure_empty(folder, "Choose a different folder with --out")?;
     let kit = Kit::discover()?;
     let class = submissions(&kit).map_err(CliError::failed)?;
     for (name, files) in &class {
-        let folder = place.join(name);
+        let folder = folder.join(name);
         std::fs::create_dir_all(&folder)
-            .map_err(|why| CliError::usage(format!("cannot create {}: {why}", folder.display())))?;
+            .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
         files::write(files, &folder).map_err(CliError::failed)?;
     }
     say!(
         "{} contains {} submissions. To grade them:\n\n  cargo grade run {0} --out grades",
-        place.display(),
+        folder.display(),
         class.len()
     );
     Ok(ExitCode::SUCCESS)
@@ -43,9 +43,9 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 /// Returns an error if a planted bug no longer applies to the solution.
 pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
     let stubs = kit.stubs();
-    let half = kit.list.position(HALF_SOLVED_PART)?;
+    let half = kit.student_files.position(HALF_SOLVED_PART)?;
     let mut half_done = stubs.clone();
-    for path in kit.list.parts[..=half].iter().flat_map(|part| &part.files) {
+    for path in kit.student_files.parts[..=half].iter().flat_map(|part| &part.files) {
         half_done.extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
     }
     let mut class = vec![

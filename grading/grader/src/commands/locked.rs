@@ -35,25 +35,26 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
         ));
     };
     let program = Path::new(program);
-    if program.file_stem().is_some_and(|name| TRUSTED_PROGRAMS.iter().any(|own| name == *own)) {
+    if program.file_stem().is_some_and(|name| TRUSTED_PROGRAMS.iter().any(|trusted| name == *trusted)) {
         return run_directly(program, arguments);
     }
-    let here = std::env::current_dir().map_err(|why| spawn_error(program, &why))?;
-    let root = here
+    let current_dir = std::env::current_dir().map_err(|error| spawn_error(program, &error))?;
+    let root = current_dir
         .ancestors()
-        .filter(|place| place.join("Cargo.lock").is_file())
+        .filter(|folder| folder.join("Cargo.lock").is_file())
         .last()
-        .unwrap_or(&here)
+        .unwrap_or(&current_dir)
         .to_owned();
     // Traces and the last results are stored next to the built programs.
-    let target = program.ancestors().find(|place| place.ends_with("debug") || place.ends_with("release"));
+    let target = program.ancestors().find(|folder| folder.ends_with("debug") || folder.ends_with("release"));
     let results = std::env::var_os(RESULTS_DIR_VAR).map(PathBuf::from);
     let results = results.unwrap_or_else(|| target.and_then(Path::parent).unwrap_or(&root).join("raftlab"));
-    std::fs::create_dir_all(&results).map_err(|why| spawn_error(program, &why))?;
+    std::fs::create_dir_all(&results).map_err(|error| spawn_error(program, &error))?;
     let mut writable = vec![results.clone()];
     // With `--apart`, the servers' cores listen on a socket.
-    let after =
-        |word: &str| arguments.iter().position(|one| one == word).and_then(|at| arguments.get(at + 1));
+    let after = |word: &str| {
+        arguments.iter().position(|argument| argument == word).and_then(|index| arguments.get(index + 1))
+    };
     writable.extend(after("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())));
     if let (Some(_), Some(judge)) = (after("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
@@ -62,37 +63,40 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
     // The script can be anywhere, so it needs its own read permission.
     let script = after("--script").map(PathBuf::from).filter(|script| script.is_file());
     let readable: Vec<PathBuf> = [root].into_iter().chain(script).collect();
-    let work = Job {
+    let job = Job {
         program,
-        directory: &here,
+        directory: &current_dir,
         readable: &readable,
         writable: &writable,
         limits: Limits { time: RUN_TIMEOUT, ..Limits::RUN },
         purpose: Purpose::Run,
     };
-    let mut command = Sandbox::best().map_err(CliError::usage)?.command(&work);
+    let mut command = Sandbox::best().map_err(CliError::usage)?.command(&job);
     let is_known =
-        |name: &str| ENV_PREFIXES.iter().any(|known| name.starts_with(known)) && name != LAUNCHER_VAR;
+        |name: &str| ENV_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && name != LAUNCHER_VAR;
     command.envs(std::env::vars().filter(|(name, _)| is_known(name))).env(RESULTS_DIR_VAR, results);
-    let status =
-        command.args(arguments).stdin(Stdio::null()).status().map_err(|why| spawn_error(program, &why))?;
+    let status = command
+        .args(arguments)
+        .stdin(Stdio::null())
+        .status()
+        .map_err(|error| spawn_error(program, &error))?;
     match Outcome::from_status(status) {
-        Outcome::Code(ended) => Ok(exit_code(ended)),
+        Outcome::Code(code) => Ok(exit_code(code)),
         other => Err(CliError::failed(format!("{}: {other}", program.display()))),
     }
 }
 
 fn run_directly(program: &Path, arguments: &[OsString]) -> Result<ExitCode, CliError> {
     let status = std::process::Command::new(program).args(arguments).status();
-    Ok(exit_code(status.map_err(|why| spawn_error(program, &why))?.code().unwrap_or(1)))
+    Ok(exit_code(status.map_err(|error| spawn_error(program, &error))?.code().unwrap_or(1)))
 }
 
 fn exit_code(code: i32) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
-fn spawn_error(program: &Path, why: &std::io::Error) -> CliError {
-    CliError::failed(format!("cannot start {}: {why}", program.display()))
+fn spawn_error(program: &Path, error: &std::io::Error) -> CliError {
+    CliError::failed(format!("cannot start {}: {error}", program.display()))
 }
 
 /// Returns the environment variables that make the lab commands start a student's programs through this command.
@@ -100,8 +104,11 @@ fn spawn_error(program: &Path, why: &std::io::Error) -> CliError {
 /// # Errors
 /// Returns an error if the path of this executable cannot be determined.
 pub fn variables(judge: &Path) -> Result<[(&'static str, String); 2], CliError> {
-    let own = current_exe_path()?;
-    Ok([(LAUNCHER_VAR, format!("{own}\n{COMMAND}")), (JUDGE_VAR, judge.to_string_lossy().into_owned())])
+    let executable = current_exe_path()?;
+    Ok([
+        (LAUNCHER_VAR, format!("{executable}\n{COMMAND}")),
+        (JUDGE_VAR, judge.to_string_lossy().into_owned()),
+    ])
 }
 
 /// Returns the cargo configuration that runs all programs in a checkout through this command.
@@ -120,7 +127,8 @@ pub fn cargo_config(judge: &Path) -> Result<String, CliError> {
 }
 
 fn current_exe_path() -> Result<String, CliError> {
-    let own = std::env::current_exe()
-        .map_err(|why| CliError::failed(format!("cannot determine the path of this executable: {why}")))?;
-    Ok(own.to_string_lossy().into_owned())
+    let executable = std::env::current_exe().map_err(|error| {
+        CliError::failed(format!("cannot determine the path of this executable: {error}"))
+    })?;
+    Ok(executable.to_string_lossy().into_owned())
 }

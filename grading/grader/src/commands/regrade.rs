@@ -32,13 +32,13 @@ impl Regrade {
     /// # Errors
     /// Returns an error if a file cannot be read.
     pub fn load(store: &Store, students: &[Student]) -> Result<Regrade, CliError> {
-        let mut again = Regrade { graded: students.to_vec(), ..Regrade::default() };
+        let mut regrade = Regrade { graded: students.to_vec(), ..Regrade::default() };
         for student in students {
             for (part, result) in &student.parts {
-                again.seeds.push((part.clone(), result.terms.seeds));
-                again.solved = again.solved.max(result.terms.solved.clone());
+                regrade.seeds.push((part.clone(), result.conditions.seeds));
+                regrade.solved = regrade.solved.max(result.conditions.solved.clone());
             }
-            again.work.extend(
+            regrade.work.extend(
                 versions(store, student)?.into_iter().map(|(files, parts)| Work::Stored(files, parts)),
             );
             for mut attempt in store.attempts(&student.id)? {
@@ -48,10 +48,10 @@ impl Regrade {
                     .parts
                     .retain(|part, old| student.parts.get(part).is_some_and(|new| new.files != old.files));
                 let earlier = versions(store, &attempt.results)?.into_iter();
-                again.work.extend(earlier.map(|(files, parts)| Work::Earlier(files, parts)));
+                regrade.work.extend(earlier.map(|(files, parts)| Work::Earlier(files, parts)));
             }
         }
-        Ok(again)
+        Ok(regrade)
     }
 
     /// Regrades the submissions with the current kit and writes the results to `to`, using the limits from the rubric
@@ -59,13 +59,13 @@ impl Regrade {
     ///
     /// # Errors
     /// Returns an error if none of the parts was graded before, or if the kit or the machine is at fault.
-    pub fn grade(self, to: &Store, mut options: Options) -> Result<Gradebook, CliError> {
+    pub fn grade(self, destination: &Store, mut options: Options) -> Result<Gradebook, CliError> {
         let kit = Kit::discover()?;
-        let is_graded = |part: &str| self.seeds.iter().any(|(one, _)| one == part);
+        let is_graded = |part: &str| self.seeds.iter().any(|(graded_part, _)| graded_part == part);
 
-        let all = kit.list.parts.iter().map(|part| part.lab.clone());
+        let all_parts = kit.student_files.parts.iter().map(|part| part.lab.clone());
         let parts: Vec<String> =
-            all.filter(|part| is_graded(part) && is_selected(part, &options.parts)).collect();
+            all_parts.filter(|part| is_graded(part) && is_selected(part, &options.parts)).collect();
         if parts.is_empty() {
             return Err(CliError::usage(
                 "none of these parts has been graded yet. Grade them with `cargo grade run CLASS --part \
@@ -74,10 +74,10 @@ impl Regrade {
         }
         options.parts = parts;
         options.solved = self.solved;
-        let mut ready = PreparedKit::new(kit, options)?;
-        ready.restrict_tests(&self.graded);
-        ready.allowance = CourseLimits::from_rubric(&to.read_json(RUBRIC)?.unwrap_or_default());
-        ready.grade(to, SeedsByPart::reuse(self.seeds), &self.work)
+        let mut prepared_kit = PreparedKit::new(kit, options)?;
+        prepared_kit.restrict_tests(&self.graded);
+        prepared_kit.limits = CourseLimits::from_rubric(&destination.read_json(RUBRIC)?.unwrap_or_default());
+        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
     }
 }
 

@@ -26,18 +26,19 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
         // The decision is about the files that the grades show, which may be those of an earlier attempt.
-        let mut shown = student.clone();
+        let mut reviewed = student.clone();
         let attempts = store.attempts(id)?;
         for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
-            let counts = |row: &Row| row.student.parts.get(part).is_some_and(|own| own.files == result.files);
-            if rows.iter().any(counts) && result.has_ungraded_tests() {
-                shown.parts.insert(part.clone(), result.clone());
+            let is_counted =
+                |row: &Row| row.student.parts.get(part).is_some_and(|graded| graded.files == result.files);
+            if rows.iter().any(is_counted) && result.has_ungraded_tests() {
+                reviewed.parts.insert(part.clone(), result.clone());
             }
         }
-        let open = record_decision(&store, &shown, arguments)?;
-        if !open.is_empty() {
+        let ungraded = record_decision(&store, &reviewed, arguments)?;
+        if !ungraded.is_empty() {
             students.push(student);
-            parts.extend(open);
+            parts.extend(ungraded);
         }
     }
     if students.is_empty() {
@@ -47,7 +48,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let before = summary::load_previous(&store)?;
-    let book = match arguments.verdict {
+    let gradebook = match arguments.verdict {
         Verdict::Zero => summary::write(&store)?,
         Verdict::Grade => {
             let parts = parts.into_iter().collect();
@@ -55,7 +56,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
             Regrade::load(&store, &students)?.grade(&store, options)?
         }
     };
-    diff::report(&store, &book, &before);
+    diff::report(&store, &gradebook, &before);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -69,15 +70,15 @@ pub fn record_decision(
     arguments: &SettleArguments,
 ) -> Result<Vec<String>, CliError> {
     let selected = student.parts.iter().filter(|(name, _)| is_selected(name, &arguments.part));
-    let open: Vec<_> = selected.filter(|(_, part)| part.has_ungraded_tests()).collect();
-    let decisions = open.iter().map(|(name, part)| Decision {
+    let ungraded: Vec<_> = selected.filter(|(_, part)| part.has_ungraded_tests()).collect();
+    let decisions = ungraded.iter().map(|(name, part)| Decision {
         submission: student.id.clone(),
         part: Some((*name).clone()),
         files: part.files.clone(),
         notes: part.notes.clone(),
         verdict: arguments.verdict,
-        why: arguments.why.clone().unwrap_or_default(),
+        reason: arguments.reason.clone().unwrap_or_default(),
     });
     Decisions::add(store, decisions)?;
-    Ok(open.into_iter().map(|(name, _)| name.clone()).collect())
+    Ok(ungraded.into_iter().map(|(name, _)| name.clone()).collect())
 }

@@ -44,32 +44,32 @@ pub fn row(store: &Store, name: &str) -> Result<Row, CliError> {
 /// # Errors
 /// Returns an error if nobody matches, or if several people do. The message lists the candidates.
 pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
-    let book = Gradebook::load(store)?;
+    let gradebook = Gradebook::load(store)?;
     // A group's submission often has the ID of one of its members. In that case the name refers to the member, not the
     // group.
-    let people: Vec<Person> = book.rows.iter().map(|row| row.member.person()).collect();
+    let people: Vec<Person> = gradebook.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
-    let is_meant =
-        |row: &&Row| row.member.submission.as_ref().is_some_and(|one| one.eq_ignore_ascii_case(name));
+    let is_selected =
+        |row: &&Row| row.member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(name));
     if index.resolve_id(name).is_none() {
-        let found: Vec<Row> = book.rows.iter().filter(is_meant).cloned().collect();
-        if !found.is_empty() {
-            return Ok(found);
+        let matches: Vec<Row> = gradebook.rows.iter().filter(is_selected).cloned().collect();
+        if !matches.is_empty() {
+            return Ok(matches);
         }
     }
-    let mut found = index.resolve_name(name);
-    if found.is_empty() {
-        found = (0..book.rows.len()).filter(|at| has_name(&book.rows[*at], name)).collect();
+    let mut matches = index.resolve_name(name);
+    if matches.is_empty() {
+        matches = (0..gradebook.rows.len()).filter(|index| has_name(&gradebook.rows[*index], name)).collect();
     }
-    let found: Vec<Row> = found.into_iter().map(|at| book.rows[at].clone()).collect();
-    match &found[..] {
+    let matches: Vec<Row> = matches.into_iter().map(|index| gradebook.rows[index].clone()).collect();
+    match &matches[..] {
         [] => {}
-        [_] => return Ok(found),
+        [_] => return Ok(matches),
         // A group name expands to all of its members.
         [first, ..]
             if !first.member.group.is_empty() && normalize(&first.member.group) == normalize(name) =>
         {
-            return Ok(found);
+            return Ok(matches);
         }
         several => {
             let ids: Vec<String> = several.iter().map(|row| row.member.display_name()).collect();
@@ -79,9 +79,9 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
             )));
         }
     }
-    let known: Vec<String> = book.rows.into_iter().map(|row| row.member.id).collect();
-    let near = suggest::nearest(name, &known).join(" or ");
-    let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
+    let known_ids: Vec<String> = gradebook.rows.into_iter().map(|row| row.member.id).collect();
+    let suggestions = suggest::nearest(name, &known_ids).join(" or ");
+    let hint = if suggestions.is_empty() { String::new() } else { format!("; did you mean {suggestions}?") };
     Err(CliError::usage(format!("unknown student `{name}` in {}{hint}", store.path.display())))
 }
 
@@ -107,16 +107,16 @@ pub fn student(store: &Store, name: &str) -> Result<Student, CliError> {
 }
 
 /// Finds the result of a test by its name or a prefix of it.
-fn find<'a>(student: &'a Student, asked: &str) -> Result<&'a TestResult, CliError> {
-    let asked = scenario::current_name(asked);
-    let begin_so: Vec<&TestResult> =
-        student.results().filter(|result| result.test.starts_with(asked)).collect();
-    let whole = begin_so.iter().find(|result| result.test == asked);
+fn find<'a>(student: &'a Student, prefix: &str) -> Result<&'a TestResult, CliError> {
+    let prefix = scenario::current_name(prefix);
+    let matches: Vec<&TestResult> =
+        student.results().filter(|result| result.test.starts_with(prefix)).collect();
+    let exact_match = matches.iter().find(|result| result.test == prefix);
     // A part name selects that part's first failure.
-    let first = begin_so.iter().find(|result| result.status != Status::Passed).or(begin_so.first());
-    whole.or(first).copied().ok_or_else(|| {
-        let known: Vec<String> = student.results().map(|result| result.test.clone()).collect();
-        CliError::usage(suggest::unknown_prefix(asked, &known))
+    let first = matches.iter().find(|result| result.status != Status::Passed).or(matches.first());
+    exact_match.or(first).copied().ok_or_else(|| {
+        let known_tests: Vec<String> = student.results().map(|result| result.test.clone()).collect();
+        CliError::usage(suggest::unknown_prefix(prefix, &known_tests))
     })
 }
 
@@ -125,17 +125,17 @@ fn overview(row: &Row) -> String {
     let student = &row.student;
     let points = labs([student]).into_iter().map(|lab| {
         let points = row.points(lab);
-        let open = if points.open > 0.0 {
-            format!(" ({} not graded)", format_points(points.open))
+        let ungraded_note = if points.ungraded > 0.0 {
+            format!(" ({} not graded)", format_points(points.ungraded))
         } else {
             String::new()
         };
-        format!("{lab} {} of {}{open}", format_points(points.points), format_points(points.most))
+        format!("{lab} {} of {}{ungraded_note}", format_points(points.points), format_points(points.max))
     });
-    let who = row.member.display_name();
-    let mut out = format!("{who}: {}\n", points.collect::<Vec<_>>().join(", "));
+    let name = row.member.display_name();
+    let mut out = format!("{name}: {}\n", points.collect::<Vec<_>>().join(", "));
     if student.parts.is_empty() {
-        return format!("{who}: nothing was submitted.\n");
+        return format!("{name}: nothing was submitted.\n");
     }
     row.remarks().into_iter().for_each(|note| out.push_str(&format!("note: {}\n", single_line(&note))));
     let others: Vec<&TestResult> =

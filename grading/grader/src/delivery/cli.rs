@@ -204,8 +204,8 @@ pub struct GradebookArguments {
     #[arg(long, value_name = "PART=COLUMN")]
     pub column: Vec<String>,
     /// Enter zero for each lab that a student has not handed in [default: leave their cells unchanged].
-    #[arg(long)]
-    pub nothing_is_zero: bool,
+    #[arg(long = "nothing-is-zero")]
+    pub missing_is_zero: bool,
     /// Output file [default: next to the exported file].
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,

@@ -18,7 +18,7 @@ use std::process::ExitCode;
 pub fn main(command: &cli::Command) -> Result<ExitCode, CliError> {
     match command {
         cli::Command::Bundle(arguments) => bundle::main(arguments),
-        cli::Command::Export(what) => export::main(what),
+        cli::Command::Export(export) => export::main(export),
         cli::Command::Pages(arguments) => pages::main(arguments),
         cli::Command::Merge(arguments) => machines::merge(arguments),
         cli::Command::Seeds(arguments) => machines::seeds(arguments),

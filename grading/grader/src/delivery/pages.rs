@@ -30,34 +30,35 @@ const LIST: &str = "pages.csv";
 pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     // Regenerates the pages to reflect any decisions made since the last run.
-    let book = summary::write(&store)?;
-    let pages = pages(&store, &book)?;
-    warn(&store, &book)?;
+    let gradebook = summary::write(&store)?;
+    let pages = pages(&store, &gradebook)?;
+    warn(&store, &gradebook)?;
     match &arguments.class {
-        None => write_folder(&book, pages, arguments.out.as_deref().unwrap_or(Path::new("pages"))),
+        None => write_folder(&gradebook, pages, arguments.out.as_deref().unwrap_or(Path::new("pages"))),
         Some(class) => {
-            let found = intake::find(class).map_err(CliError::usage)?;
-            let place = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
-            let shown = summary::for_students(&store, &book)?;
-            write_upload_archive(&book, (&shown, &pages), &found.submissions, place)
+            let contents = intake::find(class).map_err(CliError::usage)?;
+            let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
+            let student_rows = summary::for_students(&store, &gradebook)?;
+            write_upload_archive(&gradebook, (&student_rows, &pages), &contents.submissions, path)
         }
     }
 }
 
 /// Returns the pages in the order of the rows.
-fn pages(store: &Store, book: &Gradebook) -> Result<Vec<Vec<u8>>, CliError> {
+fn pages(store: &Store, gradebook: &Gradebook) -> Result<Vec<Vec<u8>>, CliError> {
     let read = |name: String| {
         let path = store.path.join(summary::PAGES_DIR).join(name);
-        std::fs::read(&path).map_err(|why| CliError::failed(format!("cannot read {}: {why}", path.display())))
+        std::fs::read(&path)
+            .map_err(|error| CliError::failed(format!("cannot read {}: {error}", path.display())))
     };
-    summary::page_names(&book.rows).into_iter().map(read).collect()
+    summary::page_names(&gradebook.rows).into_iter().map(read).collect()
 }
 
 /// Prints notes about what the pages do not show.
-fn warn(store: &Store, book: &Gradebook) -> Result<(), CliError> {
+fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
     let published = seeds::published(store)?;
-    let parts = book.rows.iter().flat_map(|row| &row.student.parts);
-    let secret = parts.filter(|(name, part)| part.terms.seeds.secret && !published.contains(name));
+    let parts = gradebook.rows.iter().flat_map(|row| &row.student.parts);
+    let secret = parts.filter(|(name, part)| part.conditions.seeds.secret && !published.contains(name));
     let secret: BTreeSet<&str> = secret.map(|(name, _)| name.as_str()).collect();
     if !secret.is_empty() {
         note!(
@@ -66,43 +67,44 @@ fn warn(store: &Store, book: &Gradebook) -> Result<(), CliError> {
             secret.into_iter().collect::<Vec<_>>().join(", ")
         );
     }
-    let open: Vec<String> =
-        book.rows.iter().filter(|row| row.needs_review()).map(|row| row.member.display_name()).collect();
-    if !open.is_empty() {
-        note!("some tests are still ungraded for {}; their pages say so", open.join(", "));
+    let ungraded: Vec<String> =
+        gradebook.rows.iter().filter(|row| row.needs_review()).map(|row| row.member.display_name()).collect();
+    if !ungraded.is_empty() {
+        note!("some tests are still ungraded for {}; their pages say so", ungraded.join(", "));
     }
     Ok(())
 }
 
 /// Writes a page for each student, and a list of the pages.
-fn write_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<ExitCode, CliError> {
-    ensure_empty(place, "Choose a different folder with --out")?;
-    let mut list = csv::Writer::from_writer(Vec::new());
-    let fault = |why: &dyn std::fmt::Display| CliError::failed(format!("cannot write {LIST}: {why}"));
-    list.write_record(["email", "name", "file"]).map_err(|why| fault(&why))?;
-    let mut all = Files::new();
+fn write_folder(gradebook: &Gradebook, pages: Vec<Vec<u8>>, folder: &Path) -> Result<ExitCode, CliError> {
+    ensure_empty(folder, "Choose a different folder with --out")?;
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    let write_error =
+        |error: &dyn std::fmt::Display| CliError::failed(format!("cannot write {LIST}: {error}"));
+    writer.write_record(["email", "name", "file"]).map_err(|error| write_error(&error))?;
+    let mut files = Files::new();
     let mut without_address = Vec::new();
-    for ((row, name), page) in book.rows.iter().zip(summary::page_names(&book.rows)).zip(pages) {
+    for ((row, name), page) in gradebook.rows.iter().zip(summary::page_names(&gradebook.rows)).zip(pages) {
         let member = &row.member;
         if member.email.is_empty() {
             without_address.push(member.display_name());
         }
         let cells = [escape_formula(&member.email), escape_formula(member.name_or_id()), name.clone()];
-        list.write_record(&cells).map_err(|why| fault(&why))?;
-        all.insert(name, page);
+        writer.write_record(&cells).map_err(|error| write_error(&error))?;
+        files.insert(name, page);
     }
-    let count = all.len();
-    all.insert(LIST.to_owned(), list.into_inner().map_err(|why| fault(&why))?);
-    std::fs::create_dir_all(place)
-        .map_err(|why| CliError::usage(format!("cannot create {}: {why}", place.display())))?;
-    files::write(&all, place).map_err(CliError::failed)?;
+    let count = files.len();
+    files.insert(LIST.to_owned(), writer.into_inner().map_err(|error| write_error(&error))?);
+    std::fs::create_dir_all(folder)
+        .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
+    files::write(&files, folder).map_err(CliError::failed)?;
     if !without_address.is_empty() {
         note!("no email address for {}. Add addresses to the class list", without_address.join(", "));
     }
     say!(
         "{0} contains {count} pages. {0}/{LIST} lists the student and email address for each page, for use in a \
          mail merge with attachments.",
-        place.display()
+        folder.display()
     );
     Ok(ExitCode::SUCCESS)
 }
@@ -110,21 +112,21 @@ fn write_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<E
 /// Writes an archive that can be uploaded to the platform. `shown` contains the rows as students see them, with their
 /// pages.
 fn write_upload_archive(
-    book: &Gradebook,
-    shown: (&[Row], &[Vec<u8>]),
+    gradebook: &Gradebook,
+    student_rows: (&[Row], &[Vec<u8>]),
     submissions: &[Submission],
-    place: &Path,
+    path: &Path,
 ) -> Result<ExitCode, CliError> {
-    let people: Vec<Person> = book.rows.iter().map(|row| row.member.person()).collect();
+    let people: Vec<Person> = gradebook.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
     let mut archive = Files::new();
     let mut platforms = BTreeSet::new();
-    let mut served = BTreeSet::new();
+    let mut recipients = BTreeSet::new();
     for submission in submissions {
         let Some(path) = submission.feedback_path() else { continue };
-        let readers = readers(&index, book, submission);
-        let Some(page) = page_for(book, shown, &readers) else { continue };
-        served.extend(readers);
+        let readers = readers(&index, gradebook, submission);
+        let Some(page) = page_for(gradebook, student_rows, &readers) else { continue };
+        recipients.extend(readers);
         archive.insert(path, page);
         platforms.insert(match submission.platform {
             Platform::Moodle => {
@@ -143,42 +145,46 @@ fn write_upload_archive(
              renamed. To send the pages by email, run `cargo grade pages` without a class",
         ));
     }
-    bundle::write(&archive, place)
-        .map_err(|why| CliError::usage(format!("cannot write {}: {why}", place.display())))?;
-    let has_work = |at: &usize| book.rows[*at].member.submission.is_some() && !served.contains(at);
-    let without: Vec<String> =
-        (0..book.rows.len()).filter(has_work).map(|at| book.rows[at].member.display_name()).collect();
-    if !without.is_empty() {
+    bundle::write(&archive, path)
+        .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?;
+    let has_work =
+        |index: &usize| gradebook.rows[*index].member.submission.is_some() && !recipients.contains(index);
+    let without_page: Vec<String> = (0..gradebook.rows.len())
+        .filter(has_work)
+        .map(|index| gradebook.rows[index].member.display_name())
+        .collect();
+    if !without_page.is_empty() {
         note!(
             "no submission in this class belongs to {}, so the archive has no page for them. To write all \
              pages to a folder, run `cargo grade pages` without a class",
-            without.join(", ")
+            without_page.join(", ")
         );
     }
-    let how: Vec<&str> = platforms.into_iter().collect();
-    say!("{} contains {} pages.\n\n{}", place.display(), archive.len(), how.join("\n"));
+    let instructions: Vec<&str> = platforms.into_iter().collect();
+    say!("{} contains {} pages.\n\n{}", path.display(), archive.len(), instructions.join("\n"));
     Ok(ExitCode::SUCCESS)
 }
 
 /// Returns who can read a page attached to this submission: one student, or the whole group in the case of a group
 /// submission.
-fn readers(index: &Index, book: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
-    let found: BTreeSet<usize> = submission
+fn readers(index: &Index, gradebook: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
+    let readers: BTreeSet<usize> = submission
         .submitters
         .iter()
-        .filter_map(|who| index.find(submission.platform, who).ok())
+        .filter_map(|identity| index.find(submission.platform, identity).ok())
         .flatten()
         .collect();
-    if !found.is_empty() {
-        return found;
+    if !readers.is_empty() {
+        return readers;
     }
-    let counts = |at: &usize| book.rows[*at].member.submission.as_ref() == Some(&submission.id);
-    (0..book.rows.len()).filter(counts).collect()
+    let is_counted =
+        |index: &usize| gradebook.rows[*index].member.submission.as_ref() == Some(&submission.id);
+    (0..gradebook.rows.len()).filter(is_counted).collect()
 }
 
 /// Returns the page for these people. A group's page omits anything that concerns only one member.
 fn page_for(
-    book: &Gradebook,
+    gradebook: &Gradebook,
     (rows, pages): (&[Row], &[Vec<u8>]),
     readers: &BTreeSet<usize>,
 ) -> Option<Vec<u8>> {
@@ -188,16 +194,19 @@ fn page_for(
     if readers.len() == 1 {
         return pages.get(first).cloned();
     }
-    let is_same = |one: &Adjustment, other: &Adjustment| {
-        (&one.part, one.points, &one.why) == (&other.part, other.points, &other.why)
+    let is_same = |adjustment: &Adjustment, other: &Adjustment| {
+        (&adjustment.part, adjustment.points, &adjustment.reason)
+            == (&other.part, other.points, &other.reason)
     };
-    for other in others.filter_map(|at| rows.get(*at)) {
-        common.adjustments.retain(|one| other.adjustments.iter().any(|another| is_same(one, another)));
-        common.member.late.retain(|part, by| other.member.late.get(part) == Some(by));
+    for other in others.filter_map(|index| rows.get(*index)) {
+        common.adjustments.retain(|adjustment| {
+            other.adjustments.iter().any(|other_adjustment| is_same(adjustment, other_adjustment))
+        });
+        common.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
         common.late.retain(|part, cost| other.late.get(part) == Some(cost));
         common.late_days = None;
     }
     let group = &common.member.group;
     common.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };
-    Some(page::student(&common, !book.rubric.hidden.is_empty()).into_bytes())
+    Some(page::student(&common, !gradebook.rubric.hidden.is_empty()).into_bytes())
 }

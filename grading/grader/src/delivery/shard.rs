@@ -9,18 +9,20 @@ pub struct Shard {
     /// The number of this machine, starting at 1.
     pub number: u64,
     /// The number of machines.
-    pub of: u64,
+    #[serde(rename = "of")]
+    pub total: u64,
 }
 
 impl FromStr for Shard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Shard, String> {
-        let numbers =
-            text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
+        let numbers = text
+            .split_once('/')
+            .and_then(|(number, total)| Some((number.parse().ok()?, total.parse().ok()?)));
         match numbers {
-            Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, of }),
-            Some((0, of)) => Err(format!("machines are numbered from 1; the first one is 1/{of}")),
+            Some((number, total)) if (1..=total).contains(&number) => Ok(Shard { number, total }),
+            Some((0, total)) => Err(format!("machines are numbered from 1; the first one is 1/{total}")),
             _ => Err("expected I/N, for example 2/8 for the second of eight machines".to_owned()),
         }
     }
@@ -28,7 +30,7 @@ impl FromStr for Shard {
 
 impl Shard {
     /// Returns the machine that grades this submission.
-    pub fn for_submission(id: &str, of: u64) -> Shard {
-        Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % of.max(1), of }
+    pub fn for_submission(id: &str, total: u64) -> Shard {
+        Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % total.max(1), total }
     }
 }

@@ -2,13 +2,13 @@
 
 /// Removes terminal and bidirectional control characters.
 pub fn sanitize(text: &str) -> String {
-    let replaced = |letter: char| match letter {
-        '\n' | '\t' => letter,
+    let replace_control = |ch: char| match ch {
+        '\n' | '\t' => ch,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => '\u{fffd}',
-        _ if letter.is_control() => '\u{fffd}',
-        _ => letter,
+        _ if ch.is_control() => '\u{fffd}',
+        _ => ch,
     };
-    text.replace("\r\n", "\n").chars().map(replaced).collect()
+    text.replace("\r\n", "\n").chars().map(replace_control).collect()
 }
 
 /// Returns plain text on a single line, because a line break could be used to forge output for another student.
@@ -17,9 +17,9 @@ pub fn single_line(text: &str) -> String {
 }
 
 /// Returns plain text, truncated to at most `most` characters.
-pub fn truncate(text: &str, most: usize) -> String {
+pub fn truncate(text: &str, max_chars: usize) -> String {
     let text = sanitize(text);
-    match text.char_indices().nth(most) {
+    match text.char_indices().nth(max_chars) {
         None => text,
         Some((end, _)) => format!("{}\n… (truncated)", &text[..end]),
     }
@@ -28,12 +28,12 @@ pub fn truncate(text: &str, most: usize) -> String {
 /// Returns the text on a single line with Markdown syntax escaped.
 pub fn escape_markdown(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    for letter in sanitize(text).chars() {
-        match letter {
+    for ch in sanitize(text).chars() {
+        match ch {
             '\n' | '\t' => out.push(' '),
             // A backslash makes any ASCII punctuation character literal, including the one that ends a table cell.
-            _ if letter.is_ascii_punctuation() => out.extend(['\\', letter]),
-            _ => out.push(letter),
+            _ if ch.is_ascii_punctuation() => out.extend(['\\', ch]),
+            _ => out.push(ch),
         }
     }
     out

@@ -45,27 +45,27 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     }
     let rows = submitted_rows(&store, &arguments.student, &part)?;
     let mut extra = BTreeMap::new();
-    for (who, minutes) in &arguments.extra {
-        extra.extend(show::rows(&store, who)?.into_iter().map(|row| (row.member.id, *minutes)));
+    for (student, minutes) in &arguments.extra {
+        extra.extend(show::rows(&store, student)?.into_iter().map(|row| (row.member.id, *minutes)));
     }
-    let asker = QuizGenerator::new()?;
-    let out = std::path::absolute(&arguments.out).map_err(|why| write_error(&arguments.out, &why))?;
+    let generator = QuizGenerator::new()?;
+    let out = std::path::absolute(&arguments.out).map_err(|error| write_error(&arguments.out, &error))?;
     let solutions = solutions_folder(&out);
     for folder in [&out, &solutions] {
-        std::fs::create_dir_all(folder).map_err(|why| write_error(folder, &why))?;
+        std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
     }
     // An exam uses the starter's cargo configuration instead of the grader's.
-    let settings = asker.kit.starter.get(CONFIG).map(|text| String::from_utf8_lossy(text).into_owned());
+    let settings = generator.kit.starter.get(CONFIG).map(|text| String::from_utf8_lossy(text).into_owned());
     let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
-    let mut without = Vec::new();
+    let mut with_solution = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
         let folder = out.join(id);
         let solution = solutions.join(format!("{id}.txt"));
         let minutes = arguments.minutes + extra.get(id).copied().unwrap_or_default();
-        let of = format!("Made of {}\n", cache_key(row, &part, &asker.kit.version, arguments.seed));
+        let header = format!("Made of {}\n", cache_key(row, &part, &generator.kit.version, arguments.seed));
         if folder.exists() {
-            if !std::fs::read_to_string(&solution).is_ok_and(|known| known.starts_with(&of)) {
+            if !std::fs::read_to_string(&solution).is_ok_and(|existing| existing.starts_with(&header)) {
                 return Err(CliError::usage(format!(
                     "{} was created for a different part, submission, kit or --seed. Choose a different folder with \
                      --out, or delete it",
@@ -76,23 +76,32 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         } else {
             note!("{} of {}: {id}", number + 1, rows.len());
             // The folder is renamed when it is complete, so an interrupted command can resume.
-            let begun = out.join(format!("{id}.part"));
-            if begun.exists() {
-                std::fs::remove_dir_all(&begun).map_err(|why| write_error(&begun, &why))?;
+            let partial_folder = out.join(format!("{id}.part"));
+            if partial_folder.exists() {
+                std::fs::remove_dir_all(&partial_folder)
+                    .map_err(|error| write_error(&partial_folder, &error))?;
             }
             let seed = student_seed(id, arguments.seed);
-            let bug = match plant_bug(&asker, &asker.checkout(&store, row)?, &part, &begun, seed)? {
-                Ok(bug) => bug,
-                // Students without working code get the course's solution with a planted bug.
-                Err(why) => {
-                    without.push((id.as_str(), why));
-                    plant_bug(&asker, &asker.checkout_solution(&part)?, &part, &begun, seed)?
+            let bug =
+                match plant_bug(&generator, &generator.checkout(&store, row)?, &part, &partial_folder, seed)?
+                {
+                    Ok(bug) => bug,
+                    // Students without working code get the course's solution with a planted bug.
+                    Err(error) => {
+                        with_solution.push((id.as_str(), error));
+                        plant_bug(
+                            &generator,
+                            &generator.checkout_solution(&part)?,
+                            &part,
+                            &partial_folder,
+                            seed,
+                        )?
                         .map_err(CliError::failed)?
-                }
-            };
-            write(&solution, &(of + &bug))?;
-            write(&begun.join(ANSWER), "")?;
-            std::fs::rename(&begun, &folder).map_err(|why| write_error(&folder, &why))?;
+                    }
+                };
+            write(&solution, &(header + &bug))?;
+            write(&partial_folder.join(ANSWER), "")?;
+            std::fs::rename(&partial_folder, &folder).map_err(|error| write_error(&folder, &error))?;
         }
         write(&folder.join(CONFIG), &settings)?;
         write(&folder.join(TASK), &instructions(&part, minutes))?;
@@ -100,19 +109,21 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
             vendor(&folder, &out.join(CRATES))?;
         }
     }
-    let shown = out.display();
+    let out_path = out.display();
     say!(
-        "{shown} contains {} student folders, each with instructions in {TASK}. {} describes the bugs; do not \
+        "{out_path} contains {} student folders, each with instructions in {TASK}. {} describes the bugs; do not \
          distribute it.",
         rows.len(),
         solutions.display()
     );
     if arguments.vendor {
-        say!("On machines without network access, also copy {shown}/{CRATES} next to the student's folder.");
+        say!(
+            "On machines without network access, also copy {out_path}/{CRATES} next to the student's folder."
+        );
     }
     say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
-    for (id, why) in without {
-        say!("{id} gets the course's solution: {why}");
+    for (id, reason) in with_solution {
+        say!("{id} gets the course's solution: {reason}");
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -125,11 +136,11 @@ fn solutions_folder(out: &Path) -> PathBuf {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), CliError> {
-    std::fs::write(path, text).map_err(|why| write_error(path, &why))
+    std::fs::write(path, text).map_err(|error| write_error(path, &error))
 }
 
-fn write_error(path: &Path, why: &std::io::Error) -> CliError {
-    CliError::usage(format!("cannot write {}: {why}", path.display()))
+fn write_error(path: &Path, error: &std::io::Error) -> CliError {
+    CliError::usage(format!("cannot write {}: {error}", path.display()))
 }
 
 /// Returns the instructions for the student.
@@ -158,19 +169,22 @@ fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
 /// Plants a bug in a copy of the code at `place`. Returns a description of the bug, or the reason no bug could be
 /// planted.
 fn plant_bug(
-    asker: &QuizGenerator,
-    place: &Path,
+    generator: &QuizGenerator,
+    checkout: &Path,
     part: &str,
     folder: &Path,
     seed: u64,
 ) -> Result<Result<String, String>, CliError> {
     let folder = folder.to_string_lossy();
     let seed = seed.to_string();
-    let planted =
-        asker.run("hunt", &[part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES], place)?;
-    if !planted.status.success() {
-        return Ok(Err(error_message(&planted).unwrap_or_else(|| "no bug could be planted".to_owned())));
+    let plant_output = generator.run(
+        "hunt",
+        &[part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES],
+        checkout,
+    )?;
+    if !plant_output.status.success() {
+        return Ok(Err(error_message(&plant_output).unwrap_or_else(|| "no bug could be planted".to_owned())));
     }
-    let revealed = asker.run("hunt", &[part, "--reveal"], place)?;
-    Ok(Ok(String::from_utf8_lossy(&revealed.stdout).into_owned()))
+    let reveal_output = generator.run("hunt", &[part, "--reveal"], checkout)?;
+    Ok(Ok(String::from_utf8_lossy(&reveal_output.stdout).into_owned()))
 }

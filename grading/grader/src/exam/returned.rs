@@ -34,58 +34,60 @@ pub(super) fn main(
         part: vec![part.to_owned()],
         ..RunArguments::default()
     })?;
-    let mut open = 0;
+    let mut ungraded = 0;
     say!("");
     for row in Gradebook::load(&Store::open(&grades)?)?.rows {
         let id = &row.member.id;
         let student = match show::row(store, id) {
             Ok(student) => student.member.id,
-            Err(why) => {
-                note!("{why}");
+            Err(error) => {
+                note!("{error}");
                 continue;
             }
         };
         let Some(result) = row.student.parts.get(part) else { continue };
         if result.has_ungraded_tests() {
             say!("{student}: not graded yet; see `cargo grade show {id} --grades {}`", grades.display());
-            open += 1;
+            ungraded += 1;
             continue;
         }
         let failed = result.results.iter().find(|test| test.status != Status::Passed);
-        let (points, what) = match failed {
+        let (points, verdict) = match failed {
             None => (points, "the bug is fixed".to_owned()),
             Some(test) => (0.0, format!("{} still fails", test.test)),
         };
-        add(store, &student, part, points, &what)?;
-        say!("{student}: {} points, {what}", format_points(points));
+        add(store, &student, part, points, &verdict)?;
+        say!("{student}: {} points, {verdict}", format_points(points));
         let text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
         let answer = naming::find_file(&returned.join(id), ANSWER).map_err(CliError::usage)?;
-        let wrote = answer.map(text).unwrap_or_default();
-        let was = text(solutions.join(format!("{id}.txt")));
-        if !wrote.trim().is_empty() {
-            say!("  their answer: {}", wrote.trim());
+        let answer_text = answer.map(text).unwrap_or_default();
+        let solution = text(solutions.join(format!("{id}.txt")));
+        if !answer_text.trim().is_empty() {
+            say!("  their answer: {}", answer_text.trim());
         }
-        was.lines().filter(|line| is_changed(line)).for_each(|line| say!("  {}", line.trim_start()));
+        solution.lines().filter(|line| is_changed(line)).for_each(|line| say!("  {}", line.trim_start()));
     }
     summary::write(store)?;
-    if open > 0 {
-        say!("\nNot graded: {open}. Settle them with `cargo grade settle`, then run this command again.");
+    if ungraded > 0 {
+        say!("\nNot graded: {ungraded}. Settle them with `cargo grade settle`, then run this command again.");
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Adds these points, unless the student already has points from this exam. If an earlier run awarded a different
 /// number, an instructor has to decide which one counts.
-fn add(store: &Store, id: &str, part: &str, points: f64, what: &str) -> Result<(), CliError> {
+fn add(store: &Store, id: &str, part: &str, points: f64, verdict: &str) -> Result<(), CliError> {
     let new = Adjustment {
         id: id.to_owned(),
         part: part.to_owned(),
         points,
-        why: format!("{REASON_PREFIX}{what}"),
+        reason: format!("{REASON_PREFIX}{verdict}"),
         date: None,
     };
-    let known = Adjustments::load(&store.path).map_err(CliError::usage)?;
-    let before = known.for_id(id).find(|one| one.part == part && one.why.starts_with(REASON_PREFIX));
+    let existing = Adjustments::load(&store.path).map_err(CliError::usage)?;
+    let before = existing
+        .for_id(id)
+        .find(|existing| existing.part == part && existing.reason.starts_with(REASON_PREFIX));
     if let Some(before) = before {
         if before.points != points {
             note!(

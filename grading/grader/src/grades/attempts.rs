@@ -10,7 +10,7 @@ use crate::grades::late_days::by_deadline;
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Points, Student};
 use crate::grades::store::Store;
-use crate::intake::Submitted;
+use crate::intake::SubmissionTime;
 use crate::people::{Rubric, days_late};
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,7 @@ const EPSILON: f64 = 1e-6;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
     /// When it was handed in.
-    pub submitted: Submitted,
+    pub submitted: SubmissionTime,
     /// The results.
     pub results: Student,
 }
@@ -56,7 +56,7 @@ impl Store {
 /// One way to grade a part.
 struct Candidate<'a> {
     /// `None` for the newest attempt.
-    earlier: Option<(&'a Submitted, &'a PartResult)>,
+    earlier: Option<(&'a SubmissionTime, &'a PartResult)>,
     days_late: u64,
     points: Points,
 }
@@ -65,9 +65,9 @@ impl Candidate<'_> {
     /// Returns the points after the penalty. Tests that are not graded count as passed here, so that a fault of the machine
     /// never decides against an attempt. They stay open if it is chosen.
     fn value(&self, free_days: u64, rubric: &Rubric) -> f64 {
-        let Points { points, open, most } = self.points;
+        let Points { points, ungraded, max } = self.points;
         let days = self.days_late.saturating_sub(free_days);
-        rubric.late.map_or(points + open, |rule| rule.apply_days(points + open, most, days))
+        rubric.late.map_or(points + ungraded, |rule| rule.apply_days(points + ungraded, max, days))
     }
 }
 
@@ -79,7 +79,7 @@ fn candidates<'a>(
     attempts: &'a [Attempt],
     rubric: &Rubric,
 ) -> Vec<Candidate<'a>> {
-    let mut all = vec![Candidate {
+    let mut candidates = vec![Candidate {
         earlier: None,
         days_late: member.days_late(part, rubric),
         points: student.points(part),
@@ -87,12 +87,13 @@ fn candidates<'a>(
     let (Some(newest), Some(Timing { due, submitted: Some(last), .. })) =
         (student.parts.get(part), member.timing.get(part))
     else {
-        return all;
+        return candidates;
     };
     for Attempt { submitted, results } in
         attempts.iter().rev().filter(|attempt| attempt.submitted.time < last.time)
     {
-        let Some(result) = results.parts.get(part).filter(|result| result.terms.seeds == newest.terms.seeds)
+        let Some(result) =
+            results.parts.get(part).filter(|result| result.conditions.seeds == newest.conditions.seeds)
         else {
             continue;
         };
@@ -101,9 +102,13 @@ fn candidates<'a>(
         changed.parts.insert(part.to_owned(), result.clone());
         changed.set_ceilings(rubric.data_loss);
         let days_late = days_late(&rubric.time_zone(), *due, submitted.time);
-        all.push(Candidate { earlier: Some((submitted, result)), days_late, points: changed.points(part) });
+        candidates.push(Candidate {
+            earlier: Some((submitted, result)),
+            days_late,
+            points: changed.points(part),
+        });
     }
-    all
+    candidates
 }
 
 /// The candidates that have been chosen for some labs.
@@ -121,7 +126,7 @@ impl Plan {
         let total = |plan: &Plan| plan.values.iter().sum::<f64>();
         let values = self.values.iter().copied().zip(other.values.iter().copied());
         let mut pairs = [(total(self), total(other))].into_iter().chain(values);
-        pairs.find(|(own, other)| (own - other).abs() > EPSILON).is_some_and(|(own, other)| own > other)
+        pairs.find(|(left, other)| (left - other).abs() > EPSILON).is_some_and(|(left, other)| left > other)
     }
 
     /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no such candidate.
@@ -139,8 +144,8 @@ impl Plan {
             let allowed =
                 || candidates.iter().enumerate().filter(|(_, candidate)| candidate.days_late <= limit);
             let best = allowed().map(|(_, candidate)| value(candidate)).reduce(f64::max)?;
-            let equals = allowed().filter(|(_, candidate)| value(candidate) > best - EPSILON);
-            plan.chosen.insert((*part).clone(), equals.min_by_key(|(_, candidate)| candidate.days_late)?.0);
+            let ties = allowed().filter(|(_, candidate)| value(candidate) > best - EPSILON);
+            plan.chosen.insert((*part).clone(), ties.min_by_key(|(_, candidate)| candidate.days_late)?.0);
             sum += best;
         }
         plan.values.push(sum);
@@ -157,8 +162,9 @@ pub(super) fn choose(
     rubric: &Rubric,
 ) {
     let with_candidates = |part: &String| {
-        let own = member.submission_for(part).and_then(|id| attempts.get(id)).map_or(&[][..], Vec::as_slice);
-        candidates(part, member, student, own, rubric)
+        let own_attempts =
+            member.submission_for(part).and_then(|id| attempts.get(id)).map_or(&[][..], Vec::as_slice);
+        candidates(part, member, student, own_attempts, rubric)
     };
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
     let labs: Vec<Vec<_>> = by_deadline(parts.iter(), member, rubric)
@@ -169,13 +175,13 @@ pub(super) fn choose(
     let mut plans = BTreeMap::from([(member.budget(rubric).unwrap_or(0), Plan::default())]);
     for lab in &labs {
         let limits: BTreeSet<u64> =
-            lab.iter().flat_map(|(_, all)| all).map(|candidate| candidate.days_late).collect();
-        for (left, plan) in std::mem::take(&mut plans) {
+            lab.iter().flat_map(|(_, candidates)| candidates).map(|candidate| candidate.days_late).collect();
+        for (days_left, plan) in std::mem::take(&mut plans) {
             for limit in &limits {
-                let free_days = left.min(*limit);
+                let free_days = days_left.min(*limit);
                 let Some(next) = plan.with_lab(lab, *limit, free_days, rubric) else { continue };
-                if plans.get(&(left - free_days)).is_none_or(|known| next.is_better_than(known)) {
-                    plans.insert(left - free_days, next);
+                if plans.get(&(days_left - free_days)).is_none_or(|existing| next.is_better_than(existing)) {
+                    plans.insert(days_left - free_days, next);
                 }
             }
         }

@@ -14,16 +14,18 @@ const DEFAULT_CEILING_FRACTION: f64 = 0.5;
 impl Student {
     /// Sets the ceilings of all parts from their results. `share` is the course's setting, if any.
     pub fn set_ceilings(&mut self, share: Option<f64>) {
-        let mut known = BTreeSet::new();
+        let mut seen_causes = BTreeSet::new();
         for part in self.parts.values_mut() {
-            let shows = part.results.iter().filter(|one| one.status == Status::Failed && one.loses_data);
-            let new: Vec<_> = shows.filter(|one| !known.contains(&one.cause)).cloned().collect();
-            let most: f64 = part.results.iter().map(|one| one.worth).sum();
+            let data_loss_failures =
+                part.results.iter().filter(|result| result.status == Status::Failed && result.loses_data);
+            let new: Vec<_> =
+                data_loss_failures.filter(|result| !seen_causes.contains(&result.cause)).cloned().collect();
+            let max: f64 = part.results.iter().map(|result| result.worth).sum();
             let ceiling =
-                |test: String| Ceiling { points: most * share.unwrap_or(DEFAULT_CEILING_FRACTION), test };
+                |test: String| Ceiling { points: max * share.unwrap_or(DEFAULT_CEILING_FRACTION), test };
             part.ceiling =
-                new.first().map(|first| ceiling(first.test.clone())).filter(|one| one.points < most);
-            known.extend(new.into_iter().map(|one| one.cause));
+                new.first().map(|first| ceiling(first.test.clone())).filter(|ceiling| ceiling.points < max);
+            seen_causes.extend(new.into_iter().map(|result| result.cause));
         }
     }
 
@@ -31,7 +33,7 @@ impl Student {
     /// omitted.
     pub fn ceiling_messages(&self, hidden: &BTreeSet<String>) -> Vec<String> {
         let is_shown =
-            |part: &&PartResult| !part.ceiling.as_ref().is_some_and(|one| hidden.contains(&one.test));
+            |part: &&PartResult| !part.ceiling.as_ref().is_some_and(|ceiling| hidden.contains(&ceiling.test));
         let parts = self.parts.iter().filter(|(_, part)| is_shown(part));
         parts.filter_map(|(name, part)| ceiling_message(name, part)).collect()
     }
@@ -45,11 +47,11 @@ impl Student {
 /// Explains why this part's score is capped.
 pub(crate) fn ceiling_message(name: &str, part: &PartResult) -> Option<String> {
     let Ceiling { points, test } = part.ceiling.as_ref()?;
-    let most: f64 = part.results.iter().map(|one| one.worth).sum();
+    let max: f64 = part.results.iter().map(|result| result.worth).sum();
     Some(format!(
         "{name} is limited to {} of its {} points because servers running this code can lose acknowledged \
          data. See {test}.",
         format_points(*points),
-        format_points(most)
+        format_points(max)
     ))
 }

@@ -40,8 +40,8 @@ pub struct Decision {
     /// The decision.
     pub verdict: Verdict,
     /// The reason, which is shown to the student.
-    #[serde(default)]
-    pub why: String,
+    #[serde(rename = "why", default)]
+    pub reason: String,
 }
 
 /// All decisions for a class, oldest first.
@@ -61,25 +61,32 @@ impl Decisions {
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
-    pub fn merge(from: &[Store], to: &Store) -> Result<(), CliError> {
-        let mut all = Decisions::load(to)?.0;
+    pub fn merge(from: &[Store], destination: &Store) -> Result<(), CliError> {
+        let mut decisions = Decisions::load(destination)?.0;
         for folder in from {
-            let new: Vec<Decision> =
-                Decisions::load(folder)?.0.into_iter().filter(|one| !all.contains(one)).collect();
-            all.extend(new);
+            let new: Vec<Decision> = Decisions::load(folder)?
+                .0
+                .into_iter()
+                .filter(|decision| !decisions.contains(decision))
+                .collect();
+            decisions.extend(new);
         }
-        if all.is_empty() { Ok(()) } else { to.write_json(&to.path.join(FILE), &all) }
+        if decisions.is_empty() {
+            Ok(())
+        } else {
+            destination.write_json(&destination.path.join(FILE), &decisions)
+        }
     }
 
     /// Returns the latest decision about exactly these files. Notes are compared only if there are no files, because
     /// their wording can change between versions.
     fn latest_for(&self, submission: &str, part: &str, files: &str, notes: &[String]) -> Option<&Decision> {
         let is_empty = files.is_empty() || files == hash(&Files::new());
-        self.0.iter().rev().find(|one| {
-            one.submission == submission
-                && one.part.as_deref().is_none_or(|only| only == part)
-                && one.files == files
-                && (!is_empty || one.notes == notes)
+        self.0.iter().rev().find(|decision| {
+            decision.submission == submission
+                && decision.part.as_deref().is_none_or(|decided_part| decided_part == part)
+                && decision.files == files
+                && (!is_empty || decision.notes == notes)
         })
     }
 
@@ -91,24 +98,25 @@ impl Decisions {
         files: &str,
         notes: &[String],
     ) -> BTreeSet<String> {
-        let is_settled = |part: &&String| {
-            self.latest_for(submission, part, files, notes).is_some_and(|one| one.verdict == Verdict::Grade)
+        let is_approved = |part: &&String| {
+            self.latest_for(submission, part, files, notes)
+                .is_some_and(|decision| decision.verdict == Verdict::Grade)
         };
-        parts.filter(is_settled).cloned().collect()
+        parts.filter(is_approved).cloned().collect()
     }
 
     /// Applies `zero` decisions by marking ungraded tests as failed.
     pub(crate) fn apply(&self, student: &mut Student) {
         for (name, part) in &mut student.parts {
             let PartResult { files, notes, results, .. } = part;
-            let Some(settled) = self.latest_for(&student.id, name, files, notes) else { continue };
-            let open = results.iter_mut().filter(|one| one.status == Status::NotGraded);
-            for result in open.filter(|_| settled.verdict == Verdict::Zero) {
-                let was = result.reason.take().unwrap_or_default();
+            let Some(decision) = self.latest_for(&student.id, name, files, notes) else { continue };
+            let ungraded = results.iter_mut().filter(|result| result.status == Status::NotGraded);
+            for result in ungraded.filter(|_| decision.verdict == Verdict::Zero) {
+                let previous_reason = result.reason.take().unwrap_or_default();
                 result.status = Status::Failed;
-                result.reason = Some(match settled.why.as_str() {
-                    "" => format!("An instructor reviewed this and awarded no points: {was}"),
-                    why => format!("An instructor reviewed this and awarded no points: {why}"),
+                result.reason = Some(match decision.reason.as_str() {
+                    "" => format!("An instructor reviewed this and awarded no points: {previous_reason}"),
+                    reason => format!("An instructor reviewed this and awarded no points: {reason}"),
                 });
             }
         }
@@ -119,8 +127,8 @@ impl Decisions {
     /// # Errors
     /// Returns an error if they cannot be written.
     pub(crate) fn add(store: &Store, new: impl IntoIterator<Item = Decision>) -> Result<(), CliError> {
-        let mut all = Decisions::load(store)?.0;
-        all.extend(new);
-        store.write_json(&store.path.join(FILE), &all)
+        let mut decisions = Decisions::load(store)?.0;
+        decisions.extend(new);
+        store.write_json(&store.path.join(FILE), &decisions)
     }
 }

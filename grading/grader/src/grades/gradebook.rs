@@ -69,19 +69,20 @@ impl Gradebook {
         let mut members: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
         // If an unassigned submission has the ID of a student who now has a different submission, it is that student's
         // earlier work.
-        let listed = |id: &String| {
+        let is_listed = |id: &String| {
             let is_known = |member: &Member| {
-                member.submissions().any(|one| one == id) || (member.id == *id && member.submission.is_some())
+                member.submissions().any(|submission| submission == id)
+                    || (member.id == *id && member.submission.is_some())
             };
             members.iter().any(is_known)
         };
-        let others: Vec<String> = students.keys().filter(|id| !listed(id)).cloned().collect();
+        let others: Vec<String> = students.keys().filter(|id| !is_listed(id)).cloned().collect();
         let unlisted = |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
         members.extend(others.into_iter().map(unlisted));
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
-        let parts = if adjustments.all.is_empty() { Vec::new() } else { parts() };
-        let row = |(at, mut member): (usize, Member)| {
+        let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
+        let row = |(position, mut member): (usize, Member)| {
             let mut student =
                 member.submission.as_ref().and_then(|id| students.get(id)).cloned().unwrap_or_default();
             for (part, id) in &member.earlier {
@@ -92,18 +93,20 @@ impl Gradebook {
             }
             // An adjustment refers to a student or to a whole group's submission. If a student and a submission have
             // the same ID, the student takes precedence.
-            let is_own = |one: &&Adjustment| match index.resolve_id(&one.id) {
-                Some(people) => people.contains(&at),
-                None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&one.id)),
+            let is_own = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
+                Some(people) => people.contains(&position),
+                None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&adjustment.id)),
             };
-            let known = adjustments.all.iter().filter(|one| is_part(&parts, &one.part));
-            let own = known.filter(is_own).cloned().collect();
+            let valid = adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
+            let own_adjustments = valid.filter(is_own).cloned().collect();
             attempts::choose(&mut member, &mut student, &attempts, &rubric);
-            Row::new(member, student, own, &rubric)
+            Row::new(member, student, own_adjustments, &rubric)
         };
         let mut rows: Vec<Row> = members.into_iter().enumerate().map(row).collect();
-        let counts = |one: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(one));
-        let unmatched = adjustments.all.iter().filter(|one| !counts(one)).cloned().collect();
+        let is_counted =
+            |adjustment: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(adjustment));
+        let unmatched =
+            adjustments.entries.iter().filter(|adjustment| !is_counted(adjustment)).cloned().collect();
         if store.path.join(member::SHARD).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
             rows.retain(|row| row.member.submission.as_ref().is_none_or(|id| students.contains_key(id)));
@@ -118,11 +121,11 @@ impl Gradebook {
     pub fn save_class(
         store: &Store,
         rubric: &Rubric,
-        linked: &MatchedClass,
+        matches: &MatchedClass,
         submissions: &[Submission],
         parts: &[String],
     ) -> Result<(), CliError> {
-        let members = member::update(store, rubric, linked, submissions, parts)?;
+        let members = member::update(store, rubric, matches, submissions, parts)?;
         store.write_json(&store.path.join(PEOPLE), &members)?;
         store.write_json(&store.path.join(RUBRIC), rubric)
     }
@@ -131,7 +134,9 @@ impl Gradebook {
 /// Returns the parts of the course. The list is empty where the course tree is unavailable, for example on a platform.
 fn parts() -> Vec<String> {
     let course = Workspace::current().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
-    course.map(|list| list.parts.into_iter().map(|part| part.lab).collect()).unwrap_or_default()
+    course
+        .map(|student_files| student_files.parts.into_iter().map(|part| part.lab).collect())
+        .unwrap_or_default()
 }
 
 /// Returns whether points can be given for this name: a part, a lab or the total.
@@ -151,10 +156,14 @@ impl Row {
     /// Returns the points for a lab or part, including penalties and adjustments. An empty name stands for the total.
     pub fn points(&self, lab_or_part: &str) -> Points {
         let mut points = self.student.points(lab_or_part);
-        let is_meant = |part: &str| part.starts_with(lab_or_part);
+        let is_selected = |part: &str| part.starts_with(lab_or_part);
         points.points -=
-            self.late.iter().filter(|(part, _)| is_meant(part)).map(|(_, cost)| cost).sum::<f64>();
-        let adjusted = self.adjustments.iter().filter(|one| is_meant(&one.part)).map(|one| one.points);
+            self.late.iter().filter(|(part, _)| is_selected(part)).map(|(_, cost)| cost).sum::<f64>();
+        let adjusted = self
+            .adjustments
+            .iter()
+            .filter(|adjustment| is_selected(&adjustment.part))
+            .map(|adjustment| adjustment.points);
         // Files show hundredths, and all of them must show the same.
         points.points = ((points.points + adjusted.sum::<f64>()) * 100.0).round() / 100.0;
         points
@@ -162,38 +171,39 @@ impl Row {
 
     /// Keeps only the results of parts whose names start with one of these prefixes.
     pub fn keep_parts(&mut self, prefixes: &[String]) {
-        let is_meant = |part: &String| prefixes.iter().any(|one| part.starts_with(one.as_str()));
-        self.student.parts.retain(|part, _| is_meant(part));
-        self.late.retain(|part, _| is_meant(part));
+        let is_selected = |part: &String| prefixes.iter().any(|prefix| part.starts_with(prefix.as_str()));
+        self.student.parts.retain(|part, _| is_selected(part));
+        self.late.retain(|part, _| is_selected(part));
     }
 
     /// Describes how late each late part was, in one sentence.
     pub fn lateness(&self) -> Option<String> {
-        let late = |(part, by): (&String, &Option<i64>)| {
-            let late = Lateness { by: by.map(jiff::SignedDuration::from_secs) };
+        let late = |(part, delay): (&String, &Option<i64>)| {
+            let late = Lateness { delay: delay.map(jiff::SignedDuration::from_secs) };
             let cost = self.late.get(part).filter(|cost| **cost > 0.0);
             let cost = cost
                 .map_or_else(String::new, |cost| format!(", which costs {} points", format_points(*cost)));
             format!("{part} was {late}{cost}")
         };
-        let mut all: Vec<String> = self.member.late.iter().map(late).collect();
-        if let (Some(days), false) = (&self.late_days, all.is_empty()) {
-            all.push(format!("{} of {} late days remain", days.left, days.all));
+        let mut clauses: Vec<String> = self.member.late.iter().map(late).collect();
+        if let (Some(days), false) = (&self.late_days, clauses.is_empty()) {
+            clauses.push(format!("{} of {} late days remain", days.remaining, days.total));
         }
-        (!all.is_empty()).then(|| format!("{}.", all.join("; ")))
+        (!clauses.is_empty()).then(|| format!("{}.", clauses.join("; ")))
     }
 
     /// Returns one-sentence notes about the submission and anything else that affected the score.
     pub fn remarks(&self) -> Vec<String> {
-        let mut all: Vec<String> = self.student.parts.values().flat_map(|part| part.notes.clone()).collect();
-        all.sort();
-        all.dedup();
+        let mut remarks: Vec<String> =
+            self.student.parts.values().flat_map(|part| part.notes.clone()).collect();
+        remarks.sort();
+        remarks.dedup();
         if self.member.submission.is_none() {
-            all.push("Nothing was submitted.".to_owned());
+            remarks.push("Nothing was submitted.".to_owned());
         }
-        all.extend(self.student.ceiling_messages(&BTreeSet::new()));
-        all.extend(self.policy_remarks());
-        all
+        remarks.extend(self.student.ceiling_messages(&BTreeSet::new()));
+        remarks.extend(self.policy_remarks());
+        remarks
     }
 
     /// Returns one-sentence notes about deadlines and adjustments.
@@ -202,16 +212,15 @@ impl Row {
         let earlier = graded.filter_map(|(part, timing)| {
             let submitted = timing.submitted.as_ref().filter(|_| timing.is_earlier_attempt)?;
             let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
-            let what = commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
+            let description = commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
             let time = format_time(&jiff::tz::TimeZone::UTC, submitted.time);
             Some(format!(
-                "For {part}, {what} of {time} counts, because later work earns no more under the late rule."
+                "For {part}, {description} of {time} counts, because later work earns no more under the late rule."
             ))
         });
-        let adjustments = self
-            .adjustments
-            .iter()
-            .map(|one| format!("{} points for {}: {}", one.signed_points(), one.part, one.why));
+        let adjustments = self.adjustments.iter().map(|adjustment| {
+            format!("{} points for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
+        });
         earlier.chain(self.lateness()).chain(adjustments).collect()
     }
 
@@ -241,12 +250,12 @@ impl Adjustment {
 impl Points {
     /// Returns whether the student has no graded results yet.
     pub fn is_ungraded(&self) -> bool {
-        self.open > 0.0 && self.open >= self.most && self.points == 0.0
+        self.ungraded > 0.0 && self.ungraded >= self.max && self.points == 0.0
     }
 
     /// Returns the points for a table cell, with `?` for points that are not graded yet.
     pub fn format_short(&self) -> String {
-        match self.open {
+        match self.ungraded {
             0.0 => format_points(self.points),
             _ if self.is_ungraded() => "?".to_owned(),
             _ => format!("{}?", format_points(self.points)),
@@ -255,16 +264,16 @@ impl Points {
 
     /// Returns the points in human-readable form. No number is shown until something has been graded.
     pub fn format_long(&self) -> String {
-        match self.open {
-            0.0 => format!("{} of {}", format_points(self.points), format_points(self.most)),
+        match self.ungraded {
+            0.0 => format!("{} of {}", format_points(self.points), format_points(self.max)),
             _ if self.is_ungraded() => {
-                format!("not graded yet (out of {})", format_points(self.most))
+                format!("not graded yet (out of {})", format_points(self.max))
             }
-            open => format!(
+            ungraded => format!(
                 "{} of {}; {} points are not graded yet",
                 format_points(self.points),
-                format_points(self.most),
-                format_points(open)
+                format_points(self.max),
+                format_points(ungraded)
             ),
         }
     }

@@ -14,9 +14,11 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LateDays {
     /// The number of late days per term.
-    pub all: u64,
+    #[serde(rename = "all")]
+    pub total: u64,
     /// The remaining late days.
-    pub left: u64,
+    #[serde(rename = "left")]
+    pub remaining: u64,
     /// The late days used by each part. Parts with the same deadline share them.
     pub used: BTreeMap<String, u64>,
 }
@@ -40,25 +42,25 @@ pub(super) fn by_deadline<'a>(
 
 /// Calculates a student's late days; `None` if the student has no late-day budget.
 pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
-    let all = member.budget(rubric)?;
-    let mut account = LateDays { all, left: all, used: BTreeMap::new() };
+    let total = member.budget(rubric)?;
+    let mut balance = LateDays { total, remaining: total, used: BTreeMap::new() };
     for parts in by_deadline(member.late.keys(), member, rubric) {
         let days = |part: &String| member.days_late(part, rubric);
-        let used = parts.iter().map(|part| days(part)).max().unwrap_or(0).min(account.left);
-        account.left -= used;
-        account.used.extend(parts.into_iter().map(|part| (part.clone(), days(part).min(used))));
+        let used = parts.iter().map(|part| days(part)).max().unwrap_or(0).min(balance.remaining);
+        balance.remaining -= used;
+        balance.used.extend(parts.into_iter().map(|part| (part.clone(), days(part).min(used))));
     }
-    Some(account)
+    Some(balance)
 }
 
 /// Returns the late penalty for each part.
 pub(crate) fn penalties(member: &Member, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
     let Some(rule) = rubric.late else { return BTreeMap::new() };
-    let free = balance(member, rubric).unwrap_or_default().used;
+    let free_days = balance(member, rubric).unwrap_or_default().used;
     let cost = |part: &String| {
-        let days = member.days_late(part, rubric) - free.get(part).unwrap_or(&0);
-        let Points { points, most, .. } = student.points(part);
-        (part.clone(), points - rule.apply_days(points, most, days))
+        let days = member.days_late(part, rubric) - free_days.get(part).unwrap_or(&0);
+        let Points { points, max, .. } = student.points(part);
+        (part.clone(), points - rule.apply_days(points, max, days))
     };
     member.late.keys().map(cost).collect()
 }

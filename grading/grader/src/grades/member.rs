@@ -32,8 +32,8 @@ pub struct Member {
     #[serde(default)]
     pub group: String,
     /// The student's other IDs and logins, such as a Canvas ID.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub also: Vec<String>,
+    #[serde(rename = "also", default, skip_serializing_if = "Vec::is_empty")]
+    pub other_ids: Vec<String>,
     /// The submission that counts toward the student's grade; `None` if they submitted nothing.
     pub submission: Option<String>,
     /// Maps each part that was graded from a different submission to that submission's ID. These parts were graded
@@ -62,7 +62,7 @@ pub struct Timing {
     /// The student's deadline, including extensions and the grace period.
     pub due: Timestamp,
     /// When the work that counts was handed in; `None` if that is unknown.
-    pub submitted: Option<Submitted>,
+    pub submitted: Option<SubmissionTime>,
     /// Whether that work is not the student's newest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_earlier_attempt: bool,
@@ -70,7 +70,12 @@ pub struct Timing {
 
 impl Timing {
     /// Returns the timing of a part for this person; `None` if the part has no deadline.
-    pub fn new(rubric: &Rubric, part: &str, person: &Person, submitted: Option<Submitted>) -> Option<Timing> {
+    pub fn new(
+        rubric: &Rubric,
+        part: &str,
+        person: &Person,
+        submitted: Option<SubmissionTime>,
+    ) -> Option<Timing> {
         let deadline = *rubric.deadlines.get(part)?;
         let due = person.deadline(part, deadline, &rubric.time_zone()).checked_add(rubric.grace);
         Some(Timing { deadline, due: due.unwrap_or(Timestamp::MAX), submitted, is_earlier_attempt: false })
@@ -85,7 +90,7 @@ impl Member {
             name: self.name.clone(),
             email: self.email.clone(),
             group: self.group.clone(),
-            other_ids: self.also.clone(),
+            other_ids: self.other_ids.clone(),
             ..Person::default()
         }
     }
@@ -173,51 +178,54 @@ impl Member {
 
 /// Returns the students, followed by a stand-in for the owner of each submission that counts for none of them. Those get
 /// a grade too, by the same rules.
-pub(crate) fn with_unlisted(linked: &MatchedClass, submissions: &[Submission]) -> Vec<MatchedStudent> {
+pub(crate) fn with_unlisted(matches: &MatchedClass, submissions: &[Submission]) -> Vec<MatchedStudent> {
     // A submission with the ID of a student for whom another one counts is that student's earlier work.
     let is_listed = |id: &String| {
-        let mut students = linked.people.iter();
+        let mut students = matches.people.iter();
         students.any(|student| {
-            student.submission.as_ref().is_some_and(|own| own == id || student.person.id == *id)
+            student.submission.as_ref().is_some_and(|submission| submission == id || student.person.id == *id)
         })
     };
     let unlisted = submissions.iter().map(|submission| &submission.id).filter(|id| !is_listed(id));
-    let stand_in = |id: &String| MatchedStudent {
+    let placeholder = |id: &String| MatchedStudent {
         person: Person { id: id.clone(), ..Person::default() },
         submission: Some(id.clone()),
     };
-    linked.people.iter().cloned().chain(unlisted.map(stand_in)).collect()
+    matches.people.iter().cloned().chain(unlisted.map(placeholder)).collect()
 }
 
 /// Returns the members after a run that grades these parts. What is known about other parts is preserved.
 pub(super) fn update(
     store: &Store,
     rubric: &Rubric,
-    linked: &MatchedClass,
+    matches: &MatchedClass,
     submissions: &[Submission],
     parts: &[String],
 ) -> Result<Vec<Member>, CliError> {
     let before: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
     let mut members = Vec::new();
-    for MatchedStudent { person, submission: id } in with_unlisted(linked, submissions) {
+    for MatchedStudent { person, submission: id } in with_unlisted(matches, submissions) {
         let namesakes = before.iter().filter(|member| member.id == person.id);
-        let known = namesakes.min_by_key(|member| member.submission != id);
+        let previous = namesakes.min_by_key(|member| member.submission != id);
         // Until now, the submission may have counted for nobody in the class list.
         let unlisted =
             || before.iter().find(|member| Some(&member.id) == id.as_ref() && member.submission == id);
-        let Member { late, due, timing, .. } =
-            known.filter(|known| known.submission.is_some()).or_else(unlisted).cloned().unwrap_or_default();
+        let Member { late, due, timing, .. } = previous
+            .filter(|previous| previous.submission.is_some())
+            .or_else(unlisted)
+            .cloned()
+            .unwrap_or_default();
         let mut member = Member {
             id: person.id.clone(),
             name: person.name.clone(),
             email: person.email.clone(),
             section: person.section.clone(),
             group: person.group.clone(),
-            also: person.other_ids.clone(),
-            submission: id.clone().or_else(|| known?.submission.clone()),
-            earlier: match (known, &id) {
-                (Some(known), Some(now)) => earlier_submissions(store, known, now, parts, linked)?,
-                (Some(known), None) => known.earlier.clone(),
+            other_ids: person.other_ids.clone(),
+            submission: id.clone().or_else(|| previous?.submission.clone()),
+            earlier: match (previous, &id) {
+                (Some(previous), Some(now)) => earlier_submissions(store, previous, now, parts, matches)?,
+                (Some(previous), None) => previous.earlier.clone(),
                 _ => BTreeMap::new(),
             },
             late,
@@ -227,11 +235,11 @@ pub(super) fn update(
         };
         let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());
         for part in parts {
-            let known = member.timing.get(part).and_then(|timing| timing.submitted.clone());
+            let submitted = member.timing.get(part).and_then(|timing| timing.submitted.clone());
             if let Some(submission) = submission {
                 member.record_submission(part, &person, submission, rubric);
             } else if let Some(timing) =
-                known.and_then(|known| Timing::new(rubric, part, &person, Some(known)))
+                submitted.and_then(|submitted| Timing::new(rubric, part, &person, Some(submitted)))
             {
                 // An extension also applies to what was graded from an earlier download.
                 member.set_timing(part, timing);
@@ -244,28 +252,28 @@ pub(super) fn update(
         old.submission.is_some()
             && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
     };
-    let gone: Vec<Member> = before.iter().filter(|old| is_gone(old)).cloned().collect();
-    Ok([members, gone].concat())
+    let departed: Vec<Member> = before.iter().filter(|old| is_gone(old)).cloned().collect();
+    Ok([members, departed].concat())
 }
 
 /// Returns the parts that this run does not grade and that were graded from a submission other than `now`.
 fn earlier_submissions(
     store: &Store,
-    known: &Member,
+    previous: &Member,
     now: &str,
     parts: &[String],
-    linked: &MatchedClass,
+    matches: &MatchedClass,
 ) -> Result<BTreeMap<String, String>, CliError> {
     let graded = store.student(now)?.unwrap_or_default().parts;
     let mut earlier = BTreeMap::new();
-    for id in known.submissions().filter(|id| *id != now) {
-        let is_others = linked.people.iter().any(|one| one.submission.as_ref() == Some(id));
+    for id in previous.submissions().filter(|id| *id != now) {
+        let belongs_to_other = matches.people.iter().any(|student| student.submission.as_ref() == Some(id));
         for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
-            let counted = known.submission_for(&part) == Some(id);
+            let is_counted = previous.submission_for(&part) == Some(id);
             // If the submission now belongs to another student, it was matched to this student by mistake. It is kept
             // only if there is no other result.
-            let is_mismatch = is_others && graded.contains_key(&part);
-            if counted && !parts.contains(&part) && !is_mismatch {
+            let is_mismatch = belongs_to_other && graded.contains_key(&part);
+            if is_counted && !parts.contains(&part) && !is_mismatch {
                 earlier.insert(part, id.clone());
             }
         }

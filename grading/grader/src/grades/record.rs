@@ -38,7 +38,7 @@ pub struct Seeds {
 }
 
 /// A course test and its point value.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Test {
     /// The name, for example `lab2b_05_figure8`.
     pub name: String,
@@ -47,7 +47,7 @@ pub struct Test {
     /// The points for passing.
     pub points: f64,
     /// What the test checks.
-    pub sentence: String,
+    pub description: String,
 }
 
 /// The results of a student's submissions.
@@ -63,7 +63,8 @@ pub struct Student {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PartResult {
     /// The conditions under which it was graded.
-    pub terms: GradingConditions,
+    #[serde(rename = "terms")]
+    pub conditions: GradingConditions,
     /// The hash of the graded files, which are stored under this name.
     pub files: String,
     /// Notes about the submission for the student and the instructor.
@@ -86,8 +87,8 @@ pub struct Ceiling {
 }
 
 /// Reads the name of a test, which may have been renamed since it was stored.
-fn current_name<'de, D: serde::Deserializer<'de>>(stored: D) -> Result<String, D::Error> {
-    Ok(scenario::current_name(&String::deserialize(stored)?).to_owned())
+fn current_name<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(scenario::current_name(&String::deserialize(deserializer)?).to_owned())
 }
 
 /// The result of one test.
@@ -120,7 +121,7 @@ pub struct TestResult {
     pub loses_data: bool,
     /// How long the runs took on this machine. It is never stored, because it differs between runs.
     #[serde(skip)]
-    pub took: Duration,
+    pub duration: Duration,
 }
 
 /// The outcome of a test.
@@ -149,7 +150,7 @@ impl TestResult {
             report: None,
             on_reference: false,
             loses_data: false,
-            took: Duration::ZERO,
+            duration: Duration::ZERO,
         }
     }
 
@@ -157,8 +158,8 @@ impl TestResult {
     /// one process per server.
     pub fn replay_command(&self) -> Option<String> {
         let seed = self.seed.filter(|_| self.status == Status::Failed)?;
-        let apart = if self.test.starts_with("lab2") { " --apart" } else { "" };
-        Some(format!("cargo labs replay {} {seed}{apart}", self.test))
+        let option = if self.test.starts_with("lab2") { " --apart" } else { "" };
+        Some(format!("cargo labs replay {} {seed}{option}", self.test))
     }
 
     /// Creates the result of a test that did not pass, with the reason.
@@ -183,17 +184,19 @@ pub struct Points {
     /// The points earned from passed tests.
     pub points: f64,
     /// The points for ungraded tests, which need review.
-    pub open: f64,
+    #[serde(rename = "open")]
+    pub ungraded: f64,
     /// The maximum possible points.
-    pub most: f64,
+    #[serde(rename = "most")]
+    pub max: f64,
 }
 
 impl std::iter::Sum for Points {
-    fn sum<I: Iterator<Item = Points>>(all: I) -> Points {
-        all.fold(Points::default(), |one, two| Points {
-            points: one.points + two.points,
-            open: one.open + two.open,
-            most: one.most + two.most,
+    fn sum<I: Iterator<Item = Points>>(points: I) -> Points {
+        points.fold(Points::default(), |left, right| Points {
+            points: left.points + right.points,
+            ungraded: left.ungraded + right.ungraded,
+            max: left.max + right.max,
         })
     }
 }
@@ -207,13 +210,13 @@ impl PartResult {
     pub fn points(&self) -> Points {
         let points = self.results.iter().map(|result| Points {
             points: if result.status == Status::Passed { result.worth } else { 0.0 },
-            open: if result.status == Status::NotGraded { result.worth } else { 0.0 },
-            most: result.worth,
+            ungraded: if result.status == Status::NotGraded { result.worth } else { 0.0 },
+            max: result.worth,
         });
-        let all: Points = points.sum();
-        let Some(Ceiling { points: ceiling, .. }) = self.ceiling else { return all };
-        let points = all.points.min(ceiling);
-        Points { points, open: all.open.min(ceiling - points), ..all }
+        let total: Points = points.sum();
+        let Some(Ceiling { points: ceiling, .. }) = self.ceiling else { return total };
+        let points = total.points.min(ceiling);
+        Points { points, ungraded: total.ungraded.min(ceiling - points), ..total }
     }
 }
 
@@ -246,6 +249,6 @@ pub fn labs<'a>(students: impl IntoIterator<Item = &'a Student>) -> Vec<&'a str>
 /// Formats points without trailing zeros.
 pub fn format_points(points: f64) -> String {
     let rounded = format!("{points:.2}");
-    let short = rounded.trim_end_matches('0').trim_end_matches('.');
-    if short == "-0" { "0".to_owned() } else { short.to_owned() }
+    let trimmed = rounded.trim_end_matches('0').trim_end_matches('.');
+    if trimmed == "-0" { "0".to_owned() } else { trimmed.to_owned() }
 }

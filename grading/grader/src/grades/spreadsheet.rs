@@ -23,44 +23,50 @@ type Column = (&'static str, fn(&Member) -> &String);
 ///
 /// # Errors
 /// Never fails in practice, because it writes to memory.
-pub(crate) fn csv(book: &Gradebook) -> Result<Vec<u8>, CliError> {
-    let labs = labs(book.rows.iter().map(|row| &row.student));
+pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
+    let labs = labs(gradebook.rows.iter().map(|row| &row.student));
     let columns: [Column; 4] = [
         ("name", |member| &member.name),
         ("email", |member| &member.email),
         ("section", |member| &member.section),
         ("group", |member| &member.group),
     ];
-    let is_used = |(_, of): &Column| book.rows.iter().any(|row| !of(&row.member).is_empty());
+    let is_used = |(_, field): &Column| gradebook.rows.iter().any(|row| !field(&row.member).is_empty());
     let columns: Vec<_> = columns.into_iter().filter(is_used).collect();
-    let has_commas = book.rubric.semicolons;
+    let has_commas = gradebook.rubric.semicolons;
     let mut table =
         csv::WriterBuilder::new().delimiter(if has_commas { b';' } else { b',' }).from_writer(Vec::new());
     let number = |points| {
         let number = format_points(points);
         if has_commas { number.replace('.', ",") } else { number }
     };
-    let fault = |why: csv::Error| CliError::failed(format!("cannot write grades.csv: {why}"));
-    let has_budget = book.rubric.late_days.is_some() || book.rows.iter().any(|row| row.late_days.is_some());
-    let account = has_budget.then_some("late days left");
+    let write_error = |error: csv::Error| CliError::failed(format!("cannot write grades.csv: {error}"));
+    let has_budget =
+        gradebook.rubric.late_days.is_some() || gradebook.rows.iter().any(|row| row.late_days.is_some());
+    let balance_title = has_budget.then_some("late days left");
     let header = ["id"].into_iter().chain(columns.iter().map(|(name, _)| *name)).chain(labs.iter().copied());
     table
-        .write_record(header.chain(["total", "not graded"]).chain(account).chain(["note"]))
-        .map_err(fault)?;
-    for row in &book.rows {
-        let all = row.points("");
-        let who = [text_cell(&row.member.id)]
+        .write_record(header.chain(["total", "not graded"]).chain(balance_title).chain(["note"]))
+        .map_err(write_error)?;
+    for row in &gradebook.rows {
+        let total = row.points("");
+        let identity = [text_cell(&row.member.id)]
             .into_iter()
-            .chain(columns.iter().map(|(_, of)| text_cell(of(&row.member))));
+            .chain(columns.iter().map(|(_, field)| text_cell(field(&row.member))));
         // The cell stays empty until there is a result. A zero would be misleading.
-        let known = |of: Points| if of.is_ungraded() { String::new() } else { number(of.points) };
-        let points = labs.iter().map(|lab| known(row.points(lab)));
-        let days =
-            account.map(|_| row.late_days.as_ref().map_or_else(String::new, |days| days.left.to_string()));
-        let cells = who.chain(points).chain([known(all), number(all.open)]).chain(days).chain([note(row)]);
-        table.write_record(cells).map_err(fault)?;
+        let points_cell =
+            |points: Points| if points.is_ungraded() { String::new() } else { number(points.points) };
+        let points = labs.iter().map(|lab| points_cell(row.points(lab)));
+        let days = balance_title
+            .map(|_| row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string()));
+        let cells = identity
+            .chain(points)
+            .chain([points_cell(total), number(total.ungraded)])
+            .chain(days)
+            .chain([note(row)]);
+        table.write_record(cells).map_err(write_error)?;
     }
-    let table = table.into_inner().map_err(|why| CliError::failed(why.to_string()))?;
+    let table = table.into_inner().map_err(|error| CliError::failed(error.to_string()))?;
     Ok([&b"\xef\xbb\xbf"[..], &table].concat())
 }
 
@@ -69,8 +75,8 @@ fn note(row: &Row) -> String {
     if row.member.submission.is_none() {
         return "no submission".to_owned();
     }
-    let all = row.student.ceiling_messages(&BTreeSet::new()).into_iter().chain(row.lateness());
-    all.collect::<Vec<_>>().join(" ")
+    let remarks = row.student.ceiling_messages(&BTreeSet::new()).into_iter().chain(row.lateness());
+    remarks.collect::<Vec<_>>().join(" ")
 }
 
 /// Formats text so that spreadsheets display it unchanged.
@@ -80,8 +86,8 @@ fn text_cell(text: &str) -> String {
 
 /// Prevents spreadsheets from interpreting text as a formula.
 pub(crate) fn escape_formula(text: &str) -> String {
-    let begins_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
-    if begins_formula { format!("'{text}") } else { text.to_owned() }
+    let starts_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
+    if starts_formula { format!("'{text}") } else { text.to_owned() }
 }
 
 /// Returns whether a spreadsheet would convert this text to a number or a date.
@@ -90,12 +96,11 @@ fn would_be_converted(text: &str) -> bool {
     if is_digits {
         return text.len() > MAX_DIGITS || (text.starts_with('0') && text.len() > 1);
     }
-    let begins_with_digit = text.starts_with(|letter: char| letter.is_ascii_digit());
-    let is_number = text.chars().all(|letter| letter.is_ascii_digit() || " .,:/-+eE%".contains(letter));
-    let word: String =
-        text.chars().filter(|letter| letter.is_alphabetic()).collect::<String>().to_lowercase();
+    let starts_with_digit = text.starts_with(|ch: char| ch.is_ascii_digit());
+    let is_number = text.chars().all(|ch| ch.is_ascii_digit() || " .,:/-+eE%".contains(ch));
+    let word: String = text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
     let is_month = word.len() > 2 && MONTHS.iter().any(|[english, _]| english.starts_with(&word));
-    let is_date = text.chars().all(|letter| letter.is_ascii_alphanumeric() || " .,/-".contains(letter))
-        && text.contains(|letter: char| letter.is_ascii_digit());
-    (begins_with_digit && is_number) || (is_month && is_date)
+    let is_date = text.chars().all(|ch| ch.is_ascii_alphanumeric() || " .,/-".contains(ch))
+        && text.contains(|ch: char| ch.is_ascii_digit());
+    (starts_with_digit && is_number) || (is_month && is_date)
 }

@@ -31,8 +31,8 @@ struct StudentFile {
     student: Student,
 }
 
-fn write_error(path: &Path, why: &std::io::Error) -> CliError {
-    CliError::failed(format!("cannot write {}: {why}", path.display()))
+fn write_error(path: &Path, error: &std::io::Error) -> CliError {
+    CliError::failed(format!("cannot write {}: {error}", path.display()))
 }
 
 impl Store {
@@ -40,38 +40,38 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error if the folder cannot be created.
-    pub fn create(place: &Path) -> Result<Store, CliError> {
-        for folder in ["students", "taken", "reports"].map(|name| place.join(name)) {
-            std::fs::create_dir_all(&folder).map_err(|why| write_error(&folder, &why))?;
+    pub fn create(folder: &Path) -> Result<Store, CliError> {
+        for folder in ["students", "taken", "reports"].map(|name| folder.join(name)) {
+            std::fs::create_dir_all(&folder).map_err(|error| write_error(&folder, &error))?;
         }
-        Ok(Store { path: place.to_owned() })
+        Ok(Store { path: folder.to_owned() })
     }
 
     /// Returns the store that this folder contains or will contain, without writing anything.
     ///
     /// # Errors
     /// Returns an error if the folder would not be writable.
-    pub fn planned(place: &Path) -> Result<Store, CliError> {
-        let absolute = std::path::absolute(place).map_err(|why| write_error(place, &why))?;
-        let nearest = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(place);
+    pub fn planned(folder: &Path) -> Result<Store, CliError> {
+        let absolute = std::path::absolute(folder).map_err(|error| write_error(folder, &error))?;
+        let nearest = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
         // An anonymous temporary file, which is deleted immediately.
-        tempfile::tempfile_in(nearest).map_err(|why| write_error(place, &why))?;
-        Ok(Store { path: place.to_owned() })
+        tempfile::tempfile_in(nearest).map_err(|error| write_error(folder, &error))?;
+        Ok(Store { path: folder.to_owned() })
     }
 
     /// Opens an existing store.
     ///
     /// # Errors
     /// Returns an error if the folder contains no grades.
-    pub fn open(place: &Path) -> Result<Store, CliError> {
+    pub fn open(folder: &Path) -> Result<Store, CliError> {
         // Tools that copy these folders between machines often omit empty directories.
-        if place.join("students").is_dir() || place.join("grades.json").is_file() {
-            return Ok(Store { path: place.to_owned() });
+        if folder.join("students").is_dir() || folder.join("grades.json").is_file() {
+            return Ok(Store { path: folder.to_owned() });
         }
         Err(CliError::usage(format!(
             "no grades found in {0}. Grade a class first with `cargo grade run CLASS --out {0}`, or specify the \
              folder with --grades",
-            place.display()
+            folder.display()
         )))
     }
 
@@ -87,19 +87,20 @@ impl Store {
         let path = self.student_file(id);
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
-            Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(why) => return Err(CliError::failed(format!("cannot read {}: {why}", path.display()))),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(CliError::failed(format!("cannot read {}: {error}", path.display()))),
         };
-        let unreadable = |why: String| {
+        let read_error = |reason: String| {
             CliError::failed(format!(
-                "cannot read the student file {}: {why}. Delete it, and grade the class again with `cargo \
+                "cannot read the student file {}: {reason}. Delete it, and grade the class again with `cargo \
                  grade run`",
                 path.display()
             ))
         };
-        let file: StudentFile = serde_json::from_slice(&bytes).map_err(|why| unreadable(why.to_string()))?;
+        let file: StudentFile =
+            serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
         if file.format != FORMAT_VERSION {
-            return Err(unreadable(format!(
+            return Err(read_error(format!(
                 "its format version is {}, but this kit reads version {FORMAT_VERSION}",
                 file.format
             )));
@@ -115,8 +116,8 @@ impl Store {
         let folder = self.path.join("students");
         let entries = match std::fs::read_dir(&folder) {
             Ok(entries) => entries,
-            Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(why) => return Err(CliError::failed(format!("cannot read {}: {why}", folder.display()))),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(CliError::failed(format!("cannot read {}: {error}", folder.display()))),
         };
         let names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mut ids: Vec<String> =
@@ -143,9 +144,9 @@ impl Store {
         if hash == self::hash(&Files::new()) {
             return Ok(Files::new());
         }
-        let place = self.path.join("taken").join(hash);
-        let paths = files::paths_below(&place).map_err(CliError::failed)?;
-        files::read(&place, paths).map_err(CliError::failed)
+        let folder = self.path.join("taken").join(hash);
+        let paths = files::paths_below(&folder).map_err(CliError::failed)?;
+        files::read(&folder, paths).map_err(CliError::failed)
     }
 
     /// Reads the files that a student's parts were graded from. Those of later parts take precedence.
@@ -163,9 +164,9 @@ impl Store {
     /// Returns an error if they cannot be written.
     pub fn save_files(&self, files: &Files) -> Result<String, CliError> {
         let hash = hash(files);
-        let place = self.path.join("taken").join(&hash);
-        std::fs::create_dir_all(&place).map_err(|why| write_error(&place, &why))?;
-        labs::files::mirror(files, &place).map_err(CliError::failed)?;
+        let folder = self.path.join("taken").join(&hash);
+        std::fs::create_dir_all(&folder).map_err(|error| write_error(&folder, &error))?;
+        labs::files::mirror(files, &folder).map_err(CliError::failed)?;
         Ok(hash)
     }
 
@@ -175,11 +176,14 @@ impl Store {
     /// Returns an error if it cannot be read or parsed.
     pub fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, CliError> {
         let path = self.path.join(name);
-        let unreadable = |why: String| CliError::failed(format!("cannot read {}: {why}", path.display()));
+        let read_error =
+            |reason: String| CliError::failed(format!("cannot read {}: {reason}", path.display()));
         match std::fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|why| unreadable(why.to_string())),
-            Err(why) if why.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(why) => Err(unreadable(why.to_string())),
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map(Some).map_err(|error| read_error(error.to_string()))
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(read_error(error.to_string())),
         }
     }
 
@@ -190,8 +194,8 @@ impl Store {
     pub fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
         let mut part = path.as_os_str().to_owned();
         part.push(".part");
-        let written = std::fs::write(&part, bytes).and_then(|()| std::fs::rename(&part, path));
-        written.map_err(|why| write_error(path, &why))
+        let result = std::fs::write(&part, bytes).and_then(|()| std::fs::rename(&part, path));
+        result.map_err(|error| write_error(path, &error))
     }
 
     /// Writes a value as indented JSON.
@@ -199,19 +203,20 @@ impl Store {
     /// # Errors
     /// Returns an error if it cannot be written.
     pub fn write_json(&self, path: &Path, value: &impl Serialize) -> Result<(), CliError> {
-        let text = serde_json::to_string_pretty(value).map_err(|why| CliError::failed(why.to_string()))?;
+        let text =
+            serde_json::to_string_pretty(value).map_err(|error| CliError::failed(error.to_string()))?;
         self.write(path, format!("{text}\n").as_bytes())
     }
 }
 
 /// Returns the hash of a submission's files.
 pub fn hash(files: &Files) -> String {
-    let mut all = Vec::new();
+    let mut buffer = Vec::new();
     for (path, bytes) in files {
         for part in [path.as_bytes(), bytes] {
-            all.extend((part.len() as u64).to_le_bytes());
-            all.extend(part);
+            buffer.extend((part.len() as u64).to_le_bytes());
+            buffer.extend(part);
         }
     }
-    format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&all))
+    format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&buffer))
 }

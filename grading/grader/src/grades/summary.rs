@@ -62,29 +62,30 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
 /// # Errors
 /// Returns an error if a file cannot be read or written.
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
-    let book = Gradebook::load(store)?;
-    let grades = Grades { format: FORMAT_VERSION, students: book.rows.iter().map(student_grades).collect() };
+    let gradebook = Gradebook::load(store)?;
+    let grades =
+        Grades { format: FORMAT_VERSION, students: gradebook.rows.iter().map(student_grades).collect() };
     store.write_json(&store.path.join(GRADES_FILE), &grades)?;
-    store.write(&store.path.join("grades.csv"), &spreadsheet::csv(&book)?)?;
-    let shown = without_hidden(&book);
-    store.write(&store.path.join("class.html"), page::class(&shown).as_bytes())?;
-    let names = page_names(&shown.rows);
-    for (row, name) in for_students(store, &book)?.iter().zip(names) {
+    store.write(&store.path.join("grades.csv"), &spreadsheet::csv(&gradebook)?)?;
+    let visible = without_hidden(&gradebook);
+    store.write(&store.path.join("class.html"), page::class(&visible).as_bytes())?;
+    let names = page_names(&visible.rows);
+    for (row, name) in for_students(store, &gradebook)?.iter().zip(names) {
         let path = store.path.join(PAGES_DIR).join(name);
-        store.write(&path, page::student(row, !book.rubric.hidden.is_empty()).as_bytes())?;
+        store.write(&path, page::student(row, !gradebook.rubric.hidden.is_empty()).as_bytes())?;
     }
-    Ok(book)
+    Ok(gradebook)
 }
 
 /// Returns the grades without hidden tests. Files for students contain neither the hidden results nor any numbers from
 /// which they could be inferred.
-fn without_hidden(book: &Gradebook) -> Gradebook {
-    let mut shown = book.clone();
-    for part in shown.rows.iter_mut().flat_map(|row| row.student.parts.values_mut()) {
-        part.results.retain(|result| !book.rubric.hidden.contains(&result.test));
+fn without_hidden(gradebook: &Gradebook) -> Gradebook {
+    let mut visible = gradebook.clone();
+    for part in visible.rows.iter_mut().flat_map(|row| row.student.parts.values_mut()) {
+        part.results.retain(|result| !gradebook.rubric.hidden.contains(&result.test));
     }
-    shown.rows.iter_mut().for_each(|row| row.student.set_ceilings(book.rubric.data_loss));
-    shown
+    visible.rows.iter_mut().for_each(|row| row.student.set_ceilings(gradebook.rubric.data_loss));
+    visible
 }
 
 /// Returns the grades as shown on the students' own pages: without hidden tests, and without the parts of a final run
@@ -92,25 +93,25 @@ fn without_hidden(book: &Gradebook) -> Gradebook {
 ///
 /// # Errors
 /// Returns an error if the seeds cannot be read.
-pub(crate) fn for_students(store: &Store, book: &Gradebook) -> Result<Vec<Row>, CliError> {
+pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<Row>, CliError> {
     let published = seeds::published(store)?;
-    let mut rows = without_hidden(book).rows;
+    let mut rows = without_hidden(gradebook).rows;
     for row in &mut rows {
         let is_secret =
-            |part: &String, result: &PartResult| result.terms.seeds.secret && !published.contains(part);
-        row.adjustments.retain(|one| {
-            !row.student.parts.get(&one.part).is_some_and(|result| is_secret(&one.part, result))
+            |part: &String, result: &PartResult| result.conditions.seeds.secret && !published.contains(part);
+        row.adjustments.retain(|adjustment| {
+            !row.student.parts.get(&adjustment.part).is_some_and(|result| is_secret(&adjustment.part, result))
         });
         row.student.parts.retain(|part, result| !is_secret(part, result));
-        row.late = late_days::penalties(&row.member, &row.student, &book.rubric);
+        row.late = late_days::penalties(&row.member, &row.student, &gradebook.rubric);
     }
     Ok(rows)
 }
 
 /// Converts an ID to a file name. A class list may contain any text as an ID.
 pub fn file_name(id: &str) -> String {
-    let safe = |letter: char| if letter.is_alphanumeric() || "-_.@+".contains(letter) { letter } else { '_' };
-    let name: String = id.chars().map(safe).collect();
+    let sanitize_char = |ch: char| if ch.is_alphanumeric() || "-_.@+".contains(ch) { ch } else { '_' };
+    let name: String = id.chars().map(sanitize_char).collect();
     if name.starts_with('.') { format!("_{name}") } else { name }
 }
 
@@ -149,28 +150,28 @@ pub fn load_previous(store: &Store) -> Result<Vec<Row>, CliError> {
 }
 
 /// Returns the terminal table: one line per student, with the points for each lab and the first problem.
-pub fn table(book: &Gradebook) -> String {
-    let labs = labs(book.rows.iter().map(|row| &row.student));
-    let who = |row: &Row| one_line(&row.member);
-    let widest = book.rows.iter().map(|row| who(row).width()).max().unwrap_or(0);
-    let widest = widest.max("student".len());
-    let mut out = format!("student{}", " ".repeat(widest - "student".len()));
+pub fn table(gradebook: &Gradebook) -> String {
+    let labs = labs(gradebook.rows.iter().map(|row| &row.student));
+    let label = |row: &Row| one_line(&row.member);
+    let max_width = gradebook.rows.iter().map(|row| label(row).width()).max().unwrap_or(0);
+    let max_width = max_width.max("student".len());
+    let mut out = format!("student{}", " ".repeat(max_width - "student".len()));
     labs.iter().for_each(|lab| out.push_str(&format!("  {lab:>6}")));
     out.push_str("  first problem\n");
-    for row in &book.rows {
-        let who = who(row);
-        out.push_str(&format!("{who}{}", " ".repeat(widest - who.width())));
+    for row in &gradebook.rows {
+        let label = label(row);
+        out.push_str(&format!("{label}{}", " ".repeat(max_width - label.width())));
         for lab in &labs {
             let points = row.points(lab);
             out.push_str(&format!("  {:>6}", points.format_short()));
         }
-        let trouble = match &row.member.submission {
+        let problem = match &row.member.submission {
             None => "no submission".to_owned(),
             Some(_) => row.student.first_problem().map_or_else(String::new, describe_problem),
         };
-        out.push_str(&format!("  {trouble}\n"));
+        out.push_str(&format!("  {problem}\n"));
     }
-    if book.rows.iter().any(Row::needs_review) {
+    if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str(
             "\n?  Some tests could not be graded and need your review. Run `cargo grade show \
             STUDENT` to see why, and `cargo grade settle` to decide.\n",
@@ -184,35 +185,35 @@ fn describe_problem(result: &TestResult) -> String {
     const MAX_REASON_CHARS: usize = 90;
     let reason = result.reason.as_deref().unwrap_or_default();
     let line = reason.lines().next().unwrap_or_default();
-    let cut: String = line.chars().take(MAX_REASON_CHARS).collect();
+    let truncated: String = line.chars().take(MAX_REASON_CHARS).collect();
     let rest = if line.chars().count() > MAX_REASON_CHARS { "…" } else { "" };
-    format!("{}: {cut}{rest}", result.test)
+    format!("{}: {truncated}{rest}", result.test)
 }
 
 /// Returns a student's ID and name on a single line. A line break could be used to forge another student's line.
 fn one_line(member: &Member) -> String {
-    let who = format!("{}  {}", member.id, member.name);
-    who.trim_end().replace(|letter: char| letter.is_control(), "\u{fffd}")
+    let label = format!("{}  {}", member.id, member.name);
+    label.trim_end().replace(|ch: char| ch.is_control(), "\u{fffd}")
 }
 
 /// Warns about adjustments that match no student or part, or take a grade out of its range.
-pub(crate) fn warn(book: &Gradebook) {
-    book.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
-    for one in &book.unmatched {
+pub(crate) fn warn(gradebook: &Gradebook) {
+    gradebook.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
+    for adjustment in &gradebook.unmatched {
         note!(
             "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown student or \
              part",
-            format_points(one.points),
-            one.id,
-            one.part
+            format_points(adjustment.points),
+            adjustment.id,
+            adjustment.part
         );
     }
 }
 
 /// Prints the grades table and the path to the grades file.
-pub fn report(store: &Store, book: &Gradebook) {
-    say!("{}", table(book).trim_end_matches('\n'));
-    book.time_notes().iter().for_each(|note| say!("\n{note}"));
-    warn(book);
+pub fn report(store: &Store, gradebook: &Gradebook) {
+    say!("{}", table(gradebook).trim_end_matches('\n'));
+    gradebook.time_notes().iter().for_each(|note| say!("\n{note}"));
+    warn(gradebook);
     say!("\nGrades written to {}.", store.path.join("grades.csv").display());
 }

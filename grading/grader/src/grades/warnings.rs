@@ -14,8 +14,8 @@ fn one_line(text: &str) -> String {
 }
 
 impl Gradebook {
-    fn names(&self, is_meant: impl Fn(&Row) -> bool) -> Option<String> {
-        let rows = self.rows.iter().filter(|row| is_meant(row));
+    fn names(&self, is_selected: impl Fn(&Row) -> bool) -> Option<String> {
+        let rows = self.rows.iter().filter(|row| is_selected(row));
         let names: Vec<String> = rows.map(|row| one_line(&row.member.display_name())).collect();
         (!names.is_empty()).then(|| names.join(", "))
     }
@@ -24,10 +24,10 @@ impl Gradebook {
     /// late they were.
     pub fn unpenalized_note(&self) -> Option<String> {
         let rule = String::from(self.rubric.late?);
-        let who = self.names(|row| row.member.late.values().any(Option::is_none))?;
+        let names = self.names(|row| row.member.late.values().any(Option::is_none))?;
         Some(format!(
             "The platform marks submissions as late but does not say by how much, so `late = \"{rule}\"` has no effect \
-             for {who}. {USE_TIMES}, or deduct points with `cargo grade adjust`."
+             for {names}. {USE_TIMES}, or deduct points with `cargo grade adjust`."
         ))
     }
 
@@ -41,12 +41,12 @@ impl Gradebook {
                     .any(|Timing { submitted, .. }| submitted.as_ref().map(|time| time.source) == source)
             })
         };
-        let unknown = with_source(None).map(|who| {
-            format!("No submission time is known for {who}, so they count as on time. {USE_TIMES}.")
+        let unknown = with_source(None).map(|names| {
+            format!("No submission time is known for {names}, so they count as on time. {USE_TIMES}.")
         });
         let has_effect = self.rubric.late.is_some() || self.rubric.late_days.is_some();
-        let committed = with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|who| {
-            format!("The grades of {who} depend on commit dates, which students can set. {USE_TIMES} to use those instead.")
+        let committed = with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
+            format!("The grades of {names} depend on commit dates, which students can set. {USE_TIMES} to use those instead.")
         });
         unknown.into_iter().chain(self.unpenalized_note()).chain(committed).collect()
     }
@@ -62,16 +62,16 @@ impl Row {
             .filter(|name| *name != "total");
         let names: BTreeSet<&str> = adjusted.flat_map(|name| [name, lab(name)]).chain([""]).collect();
         let warning = |name: &str| {
-            let Points { points, most, .. } = self.points(name);
-            let side = match points {
+            let Points { points, max, .. } = self.points(name);
+            let problem = match points {
                 ..0.0 => "less than zero".to_owned(),
-                _ if points > most + 0.005 => format!("more than the maximum of {}", format_points(most)),
+                _ if points > max + 0.005 => format!("more than the maximum of {}", format_points(max)),
                 _ => return None,
             };
-            let who = one_line(&self.member.display_name());
+            let student = one_line(&self.member.display_name());
             let name = if name.is_empty() { "in total".to_owned() } else { format!("for {name}") };
             Some(format!(
-                "{who} has {} points {name}, which is {side}. Check the adjustments",
+                "{student} has {} points {name}, which is {problem}. Check the adjustments",
                 format_points(points)
             ))
         };

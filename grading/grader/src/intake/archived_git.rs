@@ -34,15 +34,15 @@ fn is_object(path: &[String]) -> bool {
 impl ArchivedGit {
     /// Whether this file is needed.
     pub(super) fn wants(&mut self, path: &[String]) -> bool {
-        let Some(at) = path.iter().position(|name| name == ".git") else { return false };
-        let (root, inside) = path.split_at(at + 1);
-        let name = inside.join("/");
+        let Some(index) = path.iter().position(|name| name == ".git") else { return false };
+        let (root, git_path) = path.split_at(index + 1);
+        let name = git_path.join("/");
         let is_text =
             ["HEAD", "packed-refs", "shallow"].contains(&name.as_str()) || name.starts_with("refs/heads/");
-        if self.root.is_empty() && (is_text || is_object(inside)) {
+        if self.root.is_empty() && (is_text || is_object(git_path)) {
             self.root = root.to_vec();
         }
-        self.root == root && (is_text || is_object(inside)) && self.bytes <= MAX_BYTES
+        self.root == root && (is_text || is_object(git_path)) && self.bytes <= MAX_BYTES
     }
 
     /// Copies a file that is [wanted](Self::wants).

@@ -36,41 +36,41 @@ const DOCUMENTS: [&str; 10] =
 /// Returns whether the file name has a document extension.
 pub(super) fn is_document(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    DOCUMENTS.iter().any(|ending| name.ends_with(ending))
+    DOCUMENTS.iter().any(|extension| name.ends_with(extension))
 }
 
 /// Detects the format from a file's first bytes; `None` if it is not an archive.
-pub(super) fn detect_format(beginning: &[u8]) -> Option<ArchiveFormat> {
-    let foreign = || UNSUPPORTED.iter().find(|(mark, _)| beginning.starts_with(mark));
-    if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"].iter().any(|mark| beginning.starts_with(mark)) {
+pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
+    let unsupported = || UNSUPPORTED.iter().find(|(mark, _)| prefix.starts_with(mark));
+    if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"].iter().any(|mark| prefix.starts_with(mark)) {
         Some(ArchiveFormat::Zip)
-    } else if beginning.starts_with(b"\x1f\x8b") {
+    } else if prefix.starts_with(b"\x1f\x8b") {
         Some(ArchiveFormat::Gzip)
-    } else if is_tar(beginning) {
+    } else if is_tar(prefix) {
         Some(ArchiveFormat::Tar)
     } else {
-        foreign().map(|(_, name)| ArchiveFormat::Unsupported(name))
+        unsupported().map(|(_, name)| ArchiveFormat::Unsupported(name))
     }
 }
 
 /// Returns whether these are the first bytes of a tar archive. The oldest format has no magic number, but all have a
 /// header checksum.
-fn is_tar(beginning: &[u8]) -> bool {
+fn is_tar(prefix: &[u8]) -> bool {
     const CHECKSUM_RANGE: std::ops::Range<usize> = 148..156;
-    let Some(head) = beginning.get(..HEADER_BYTES) else { return false };
-    let told = head[CHECKSUM_RANGE].iter().filter(|byte| (b'0'..=b'7').contains(byte));
-    let told = told.fold(0, |sum, digit| sum * 8 + u64::from(digit - b'0'));
-    let others = head[..CHECKSUM_RANGE.start]
+    let Some(header) = prefix.get(..HEADER_BYTES) else { return false };
+    let checksum = header[CHECKSUM_RANGE].iter().filter(|byte| (b'0'..=b'7').contains(byte));
+    let checksum = checksum.fold(0, |sum, digit| sum * 8 + u64::from(digit - b'0'));
+    let others = header[..CHECKSUM_RANGE.start]
         .iter()
-        .chain(&head[CHECKSUM_RANGE.end..])
+        .chain(&header[CHECKSUM_RANGE.end..])
         .map(|byte| u64::from(*byte))
         .sum::<u64>();
     // An empty archive consists of zeros.
-    told == others + 8 * u64::from(b' ') || (told == 0 && others == 0)
+    checksum == others + 8 * u64::from(b' ') || (checksum == 0 && others == 0)
 }
 
 /// Returns the length of an archive's file name extension; `None` for other names.
 pub(super) fn extension_len(name: &str) -> Option<usize> {
     let name = name.to_ascii_lowercase();
-    EXTENSIONS.iter().find(|ending| name.ends_with(*ending)).map(|ending| ending.len())
+    EXTENSIONS.iter().find(|extension| name.ends_with(*extension)).map(|extension| extension.len())
 }

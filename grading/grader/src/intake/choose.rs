@@ -39,74 +39,81 @@ impl Match<'_> {
     /// Ranks the matches within a tree: first by the number of matching path components, then by how many also match in
     /// case.
     fn rank(&self) -> (usize, usize) {
-        let same =
-            self.candidate.path.iter().rev().zip(self.file.rsplit('/')).filter(|(one, two)| one == two);
-        (self.matched_components, same.count())
+        let identical =
+            self.candidate.path.iter().rev().zip(self.file.rsplit('/')).filter(|(left, right)| left == right);
+        (self.matched_components, identical.count())
     }
 }
 
 /// Selects the student files from everything that was found, and adds notes about the rest.
-pub(super) fn choose(seen: Collector, list: &StudentFiles) -> ExtractedFiles {
-    let open = seen.has_own_core().then(|| list.for_open_style());
-    let list = open.as_ref().unwrap_or(list);
-    let mut taken = ExtractedFiles { notes: seen.notes, ..ExtractedFiles::default() };
-    let all = seen.candidates.iter().filter_map(|one| find_match(one, list, &mut taken.notes)).collect();
-    let matches = without_kit_files(all);
+pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> ExtractedFiles {
+    let open_style = collector.has_own_core().then(|| student_files.for_open_style());
+    let student_files = open_style.as_ref().unwrap_or(student_files);
+    let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
+    let all_matches = collector
+        .candidates
+        .iter()
+        .filter_map(|candidate| find_match(candidate, student_files, &mut extracted.notes))
+        .collect();
+    let matches = without_kit_files(all_matches);
     let trees = ranked_roots(&matches);
     let mut chosen = Vec::new();
-    for file in list.files() {
-        let of_file = |root: &&[String]| {
-            let in_tree = matches.iter().filter(|one| one.file == file && one.root() == *root);
+    for file in student_files.files() {
+        let best_match = |root: &&[String]| {
+            let in_tree =
+                matches.iter().filter(|candidate| candidate.file == file && candidate.root() == *root);
             // An archive may contain a file twice. The last copy wins, as it would when extracting.
-            in_tree.max_by_key(|one| one.rank())
+            in_tree.max_by_key(|candidate| candidate.rank())
         };
-        match trees.iter().find_map(of_file) {
+        match trees.iter().find_map(best_match) {
             Some(best) => {
-                add_text(best, &mut taken);
+                add_text(best, &mut extracted);
                 chosen.push(best);
             }
-            None => taken.missing.push(file.to_owned()),
+            None => extracted.missing.push(file.to_owned()),
         }
     }
-    let is_workspace = matches.iter().any(|one| one.is_full_match);
-    for one in chosen.iter().filter(|one| is_workspace && !one.is_full_match) {
-        taken.notes.push(format!(
+    let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
+    for candidate in chosen.iter().filter(|candidate| is_workspace && !candidate.is_full_match) {
+        extracted.notes.push(format!(
             "{} is not in its usual place; {} was used instead.",
-            one.file,
-            one.display_path()
+            candidate.file,
+            candidate.display_path()
         ));
     }
-    taken.notes.extend(duplicate_notes(&chosen, &matches));
-    taken.notes.extend(seen.anomalies.iter().map(|(odd, (count, first))| anomaly_note(*odd, *count, first)));
-    taken.ignored = sibling_files(&chosen, &seen.others);
-    taken.review_reason = review_reason(&taken, &seen.read_errors, list);
-    taken.notes.extend(seen.read_errors);
-    taken
+    extracted.notes.extend(duplicate_notes(&chosen, &matches));
+    extracted.notes.extend(
+        collector.anomalies.iter().map(|(anomaly, (count, first))| anomaly_note(*anomaly, *count, first)),
+    );
+    extracted.ignored = sibling_files(&chosen, &collector.other_files);
+    extracted.review_reason = review_reason(&extracted, &collector.read_errors, student_files);
+    extracted.notes.extend(collector.read_errors);
+    extracted
 }
 
 /// Adds the text of a file, unless it is empty.
-fn add_text(one: &Match<'_>, taken: &mut ExtractedFiles) {
-    let file = one.file;
-    let (text, strange) = source_text::decode(&one.candidate.bytes);
+fn add_text(chosen_match: &Match<'_>, extracted: &mut ExtractedFiles) {
+    let file = chosen_match.file;
+    let (text, invalid_line) = source_text::decode(&chosen_match.candidate.bytes);
     if text.trim().is_empty() {
-        taken.notes.push(format!("{file} is empty; the starter's version was used instead."));
-        taken.missing.push(file.to_owned());
+        extracted.notes.push(format!("{file} is empty; the starter's version was used instead."));
+        extracted.missing.push(file.to_owned());
         return;
     }
-    if let Some(line) = strange {
-        taken.notes.push(format!(
+    if let Some(line) = invalid_line {
+        extracted.notes.push(format!(
             "{file}, line {line}, contains invalid UTF-8. Each invalid character was replaced with \u{fffd}. Save \
              the file as UTF-8."
         ));
     }
-    taken.files.insert(file.to_owned(), text.into_bytes());
+    extracted.files.insert(file.to_owned(), text.into_bytes());
 }
 
 /// Returns the workspace paths of the other Rust files that share a folder with a selected file.
 fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<String> {
-    let folder = |one: &&Match<'a>| {
-        let (_, folder) = one.candidate.path.split_last()?;
-        Some((folder.join("/"), one.file.rsplit_once('/')?.0))
+    let folder = |chosen_match: &&Match<'a>| {
+        let (_, folder) = chosen_match.candidate.path.split_last()?;
+        Some((folder.join("/"), chosen_match.file.rsplit_once('/')?.0))
     };
     let folders: BTreeMap<String, &'a str> = chosen.iter().filter_map(folder).collect();
     let in_workspace = |other: &String| {
@@ -119,70 +126,77 @@ fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<St
 /// Finds the workspace file that best matches a candidate.
 fn find_match<'a>(
     candidate: &'a Candidate,
-    list: &'a StudentFiles,
+    student_files: &'a StudentFiles,
     notes: &mut Vec<String>,
 ) -> Option<Match<'a>> {
-    let mut way: Vec<String> = candidate.path.iter().map(|part| part.to_lowercase()).collect();
-    if let Some(name) = way.last_mut() {
+    let mut components: Vec<String> = candidate.path.iter().map(|part| part.to_lowercase()).collect();
+    if let Some(name) = components.last_mut() {
         *name = names::canonical_name(name);
     }
-    let like = |file: &'a str| {
-        let parts = way.iter().rev().zip(file.rsplit('/')).take_while(|(one, two)| one == two).count();
+    let match_against = |file: &'a str| {
+        let parts =
+            components.iter().rev().zip(file.rsplit('/')).take_while(|(left, right)| left == right).count();
         Match { file, candidate, matched_components: parts, is_full_match: parts == file.split('/').count() }
     };
-    let matches: Vec<Match<'a>> = list.files().into_iter().map(like).collect();
-    let best = matches.iter().map(|one| one.matched_components).max().filter(|parts| *parts > 0)?;
-    let best: Vec<&Match<'a>> = matches.iter().filter(|one| one.matched_components == best).collect();
-    if let [only] = best[..] {
-        return Some(*only);
+    let matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_against).collect();
+    let best =
+        matches.iter().map(|candidate| candidate.matched_components).max().filter(|parts| *parts > 0)?;
+    let best: Vec<&Match<'a>> =
+        matches.iter().filter(|candidate| candidate.matched_components == best).collect();
+    if let [best_match] = best[..] {
+        return Some(*best_match);
     }
     // The region markers in student files name the lab.
     let text = source_text::decode(&candidate.bytes).0;
-    let marked = |lab: &str| text.contains(&format!("// region {lab}:"));
-    let owned =
-        |file: &str| list.all().any(|part| marked(&part.lab) && part.files.iter().any(|one| one == file));
-    let marked: Vec<&&Match<'a>> = best.iter().filter(|one| owned(one.file)).collect();
-    if let [only] = marked[..] {
-        return Some(**only);
+    let has_marker = |lab: &str| text.contains(&format!("// region {lab}:"));
+    let is_in_marked_part = |file: &str| {
+        student_files
+            .all()
+            .any(|part| has_marker(&part.lab) && part.files.iter().any(|part_file| part_file == file))
+    };
+    let marked: Vec<&&Match<'a>> =
+        best.iter().filter(|candidate| is_in_marked_part(candidate.file)).collect();
+    if let [best_match] = marked[..] {
+        return Some(**best_match);
     }
     notes.push(format!(
         "{} was ignored, because it could be {}. Submit it again inside its folder.",
         names::display_name(&candidate.path.join("/")),
-        best.iter().map(|one| one.file).collect::<Vec<_>>().join(" or ")
+        best.iter().map(|candidate| candidate.file).collect::<Vec<_>>().join(" or ")
     ));
     None
 }
 
 /// Removes kit files that happen to have the same name as a student file.
 fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
-    let folders_tell = matches.iter().any(|one| one.matched_components > 1);
-    let is_workspace = matches.iter().any(|one| one.is_full_match);
-    let is_kits = |one: &Match<'_>| {
+    let has_folders = matches.iter().any(|candidate| candidate.matched_components > 1);
+    let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
+    let is_kit_file = |candidate: &Match<'_>| {
         // In a workspace every package has a `src` folder, so that name does not distinguish packages.
-        let folders = if is_workspace { &one.candidate.path } else { one.root() };
+        let folders = if is_workspace { &candidate.candidate.path } else { candidate.root() };
         let in_kit = folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
-        !one.is_full_match && folders_tell && in_kit
+        !candidate.is_full_match && has_folders && in_kit
     };
-    matches.into_iter().filter(|one| !is_kits(one)).collect()
+    matches.into_iter().filter(|candidate| !is_kit_file(candidate)).collect()
 }
 
 /// Returns the roots of all trees: the most recently submitted first, then by completeness, then by depth.
 fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     let mut trees: BTreeMap<&[String], (BTreeSet<&str>, BTreeSet<&str>)> = BTreeMap::new();
     let mut pieces: BTreeMap<&[String], usize> = BTreeMap::new();
-    for one in matches {
-        let (whole, files) = trees.entry(one.root()).or_default();
-        files.insert(one.file);
-        let last = pieces.entry(one.root()).or_default();
-        *last = one.candidate.piece.max(*last);
-        if one.is_full_match {
-            whole.insert(one.file);
+    for candidate in matches {
+        let (full_matches, files) = trees.entry(candidate.root()).or_default();
+        files.insert(candidate.file);
+        let last = pieces.entry(candidate.root()).or_default();
+        *last = candidate.candidate.piece.max(*last);
+        if candidate.is_full_match {
+            full_matches.insert(candidate.file);
         }
     }
     let mut roots: Vec<_> = trees.into_iter().collect();
-    roots.sort_by_key(|(root, (whole, files))| {
+    roots.sort_by_key(|(root, (full_matches, files))| {
         let length: usize = root.iter().map(String::len).sum();
-        (Reverse((pieces[root], whole.len(), files.len())), root.len(), length)
+        (Reverse((pieces[root], full_matches.len(), files.len())), root.len(), length)
     });
     roots.into_iter().map(|(root, _)| root).collect()
 }
@@ -192,57 +206,62 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
     /// A selected file, and the paths of its other versions.
     type Copies<'a> = (&'a Match<'a>, BTreeSet<String>);
     let mut by_trees: BTreeMap<Vec<&[String]>, Vec<Copies<'_>>> = BTreeMap::new();
-    for &one in chosen {
-        let is_other =
-            |other: &&Match<'_>| other.file == one.file && other.candidate.bytes != one.candidate.bytes;
+    for &chosen_match in chosen {
+        let is_other = |other: &&Match<'_>| {
+            other.file == chosen_match.file && other.candidate.bytes != chosen_match.candidate.bytes
+        };
         let others: Vec<&Match<'_>> = matches.iter().filter(is_other).collect();
         if !others.is_empty() {
-            let trees = std::iter::once(one.root()).chain(others.iter().map(|other| other.root()));
+            let trees = std::iter::once(chosen_match.root()).chain(others.iter().map(|other| other.root()));
             let others = others.iter().map(|other| other.display_path()).collect();
-            by_trees.entry(trees.collect()).or_default().push((one, others));
+            by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
         }
     }
-    let sentence = |files: &Vec<Copies<'_>>| {
+    let message = |files: &Vec<Copies<'_>>| {
         let (first, others) = &files[0];
-        let taken = first.display_path();
+        let used_path = first.display_path();
         let others = names::list(others);
         match files.len() {
             1 => {
                 format!(
-                    "The submission contains several versions of {}: {taken} was used, not {others}.",
+                    "The submission contains several versions of {}: {used_path} was used, not {others}.",
                     first.file
                 )
             }
             count => format!(
-                "The submission contains several versions of {count} files. For example, {taken} was used, \
+                "The submission contains several versions of {count} files. For example, {used_path} was used, \
                  not {others}. The other files were taken from the same folder."
             ),
         }
     };
-    by_trees.values().map(sentence).collect()
+    by_trees.values().map(message).collect()
 }
 
 /// Returns a note about all unusual entries of one kind.
-fn anomaly_note(odd: Anomaly, count: usize, first: &str) -> String {
-    let what = match odd {
+fn anomaly_note(anomaly: Anomaly, count: usize, first: &str) -> String {
+    let description = match anomaly {
         Anomaly::Link => "is a link and was ignored",
-        Anomaly::NoFile => "is neither a file nor a folder and was ignored",
-        Anomaly::LeadsOut => "points outside the archive and was read as if it were inside",
-        Anomaly::Module => "is a git submodule and was ignored",
+        Anomaly::SpecialFile => "is neither a file nor a folder and was ignored",
+        Anomaly::OutsideArchive => "points outside the archive and was read as if it were inside",
+        Anomaly::Submodule => "is a git submodule and was ignored",
     };
     match count {
-        1 => format!("{first} {what}."),
-        2 => format!("{first} {what}. The same applies to one other entry."),
-        _ => format!("{first} {what}. The same applies to {} other entries.", count - 1),
+        1 => format!("{first} {description}."),
+        2 => format!("{first} {description}. The same applies to one other entry."),
+        _ => format!("{first} {description}. The same applies to {} other entries.", count - 1),
     }
 }
 
 /// Returns the reason the submission needs review, if any.
-fn review_reason(taken: &ExtractedFiles, lost: &[String], list: &StudentFiles) -> Option<String> {
-    match (taken.files.is_empty(), lost) {
-        (_, [first, ..]) if !taken.missing.is_empty() => Some(first.clone()),
+fn review_reason(
+    extracted: &ExtractedFiles,
+    read_errors: &[String],
+    student_files: &StudentFiles,
+) -> Option<String> {
+    match (extracted.files.is_empty(), read_errors) {
+        (_, [first, ..]) if !extracted.missing.is_empty() => Some(first.clone()),
         (true, _) => {
-            let example = list.files().first().map(|file| (*file).to_owned()).unwrap_or_default();
+            let example = student_files.files().first().map(|file| (*file).to_owned()).unwrap_or_default();
             Some(format!("The submission contains none of the lab files, for example {example}."))
         }
         _ => None,

@@ -53,7 +53,7 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
             Kind::Other => continue,
         };
         let file = if is_folder { String::new() } else { name.clone() };
-        let pieces = vec![Piece { name: file, place: Location::Disk(path.join(&name)) }];
+        let pieces = vec![Piece { name: file, location: Location::Disk(path.join(&name)) }];
         entries.push(Entry { name, is_folder, pieces });
     }
     Ok(entries)
@@ -63,34 +63,36 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
 ///
 /// An archive that may come from a student is as untrusted as any submission. Only zip archives are opened in this
 /// case, because platforms export no other format.
-pub(super) fn in_archive(path: &Path, may_be_students: bool) -> Result<Option<Vec<Entry>>, String> {
-    let shown = path.display();
-    let cannot = |why: &dyn std::fmt::Display| format!("cannot read {shown}: {why}");
-    let input = std::fs::File::open(path).and_then(Input::new).map_err(|why| cannot(&why))?;
-    let pieces = match archives::detect_format(&input.read_prefix(HEADER_BYTES).map_err(|why| cannot(&why))?)
-    {
+pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> Result<Option<Vec<Entry>>, String> {
+    let display_path = path.display();
+    let io_error = |error: &dyn std::fmt::Display| format!("cannot read {display_path}: {error}");
+    let input = std::fs::File::open(path).and_then(Input::new).map_err(|error| io_error(&error))?;
+    let pieces = match archives::detect_format(
+        &input.read_prefix(HEADER_BYTES).map_err(|error| io_error(&error))?,
+    ) {
         None => return Ok(None),
-        Some(ArchiveFormat::Unsupported(what)) => {
+        Some(ArchiveFormat::Unsupported(format)) => {
             return Err(format!(
-                "{shown} is {what}, which is not supported. Extract it and pass the folder instead"
+                "{display_path} is {format}, which is not supported. Extract it and pass the folder instead"
             ));
         }
         Some(ArchiveFormat::Zip) => {
-            let archive = Arc::new(input.unzip(!may_be_students).map_err(|why| cannot(&why))?);
+            let archive = Arc::new(input.unzip(!is_untrusted).map_err(|error| io_error(&error))?);
             let piece = |index| {
                 let name = archive.name_for_index(index)?.to_owned();
-                Some(Piece { name, place: Location::Zipped(archive.clone(), index) })
+                Some(Piece { name, location: Location::Zipped(archive.clone(), index) })
             };
             (0..archive.len()).filter_map(piece).collect()
         }
-        Some(_) if may_be_students => return Ok(None),
-        Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|why| cannot(&why))?,
+        Some(_) if is_untrusted => return Ok(None),
+        Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|error| io_error(&error))?,
         Some(ArchiveFormat::Gzip) => {
             let mut unpacked = MultiGzDecoder::new(BufReader::new(input));
-            let copy = Input::copy_of(&mut unpacked, MAX_CLASS_BYTES).map_err(|why| cannot(&why))?;
-            let copy =
-                copy.ok_or_else(|| format!("{shown} is too large. Extract it and pass the folder instead"))?;
-            in_tar(&copy).map_err(|why| cannot(&why))?
+            let copy = Input::copy_of(&mut unpacked, MAX_CLASS_BYTES).map_err(|error| io_error(&error))?;
+            let copy = copy.ok_or_else(|| {
+                format!("{display_path} is too large. Extract it and pass the folder instead")
+            })?;
+            in_tar(&copy).map_err(|error| io_error(&error))?
         }
     };
     Ok(Some(group_pieces(pieces)))
@@ -100,8 +102,8 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
     let mut pieces = Vec::new();
     tar_archive::for_each_entry(&mut input.clone(), &mut |name, kind, entry| {
         if kind.is_file() {
-            let place = Location::Stored(input.slice(entry.raw_file_position(), entry.size()));
-            pieces.push(Piece { name: name.to_owned(), place });
+            let location = Location::Stored(input.slice(entry.raw_file_position(), entry.size()));
+            pieces.push(Piece { name: name.to_owned(), location });
         }
         true
     })?;
@@ -112,14 +114,14 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
 fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
     let mut entries: BTreeMap<(String, bool), Vec<Piece>> = BTreeMap::new();
     for piece in pieces {
-        let (way, _) = names::split_path(&piece.name);
+        let (components, _) = names::split_path(&piece.name);
         let is_skipped = |part: &String| ["__MACOSX", "target", ".DS_Store"].contains(&part.as_str());
         // A history further down is a student's.
-        let is_history = way.first().is_some_and(|top| top == ".git");
-        if piece.name.ends_with(['/', '\\']) || is_history || way.iter().any(is_skipped) {
+        let is_history = components.first().is_some_and(|top| top == ".git");
+        if piece.name.ends_with(['/', '\\']) || is_history || components.iter().any(is_skipped) {
             continue;
         }
-        match &way[..] {
+        match &components[..] {
             [] => {}
             [file] => {
                 entries.entry((file.clone(), false)).or_default().push(Piece { name: file.clone(), ..piece })
@@ -155,13 +157,13 @@ pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
     let mut level = entries.clone();
     loop {
         let mut others = level.iter().filter(|entry| !is_auxiliary(entry));
-        let (Some(only), None) = (others.next(), others.next()) else {
+        let (Some(entry), None) = (others.next(), others.next()) else {
             // A single-student class whose submission has several folders is not unwrapped.
             return if is_single_submission(&level) || level.is_empty() { entries } else { level };
         };
-        let inner = match (&only.pieces[..], only.is_folder) {
-            ([Piece { place: Location::Disk(path), .. }], true) => in_folder(path, &mut Vec::new()).ok(),
-            ([Piece { place: Location::Disk(path), .. }], false) => in_archive(path, true).ok().flatten(),
+        let inner = match (&entry.pieces[..], entry.is_folder) {
+            ([Piece { location: Location::Disk(path), .. }], true) => in_folder(path, &mut Vec::new()).ok(),
+            ([Piece { location: Location::Disk(path), .. }], false) => in_archive(path, true).ok().flatten(),
             (pieces, true) => Some(group_pieces(pieces.to_vec())),
             _ => None,
         };

@@ -41,18 +41,18 @@ pub(super) struct Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Anomaly {
     Link,
-    NoFile,
-    LeadsOut,
-    Module,
+    SpecialFile,
+    OutsideArchive,
+    Submodule,
 }
 
 /// Collects everything found in a submission so far.
 pub(super) struct Collector {
     /// The names of the student files.
-    wanted: BTreeSet<String>,
+    student_file_names: BTreeSet<String>,
     pub(super) candidates: Vec<Candidate>,
     /// The paths of other Rust files.
-    pub(super) others: BTreeSet<String>,
+    pub(super) other_files: BTreeSet<String>,
     /// The number of unusual entries of each kind, and the path of the first one.
     pub(super) anomalies: BTreeMap<Anomaly, (usize, String)>,
     /// Notes for the student and the instructor.
@@ -64,7 +64,7 @@ pub(super) struct Collector {
     /// Set if the history of a repository inside the submission is wanted.
     pub(super) git: Option<ArchivedGit>,
     entries: usize,
-    unpacked: u64,
+    unpacked_bytes: u64,
     unpack: Unpack,
 }
 
@@ -75,26 +75,26 @@ type Unpack = fn(&mut Collector, &str, Input, usize);
 /// How to handle a file, judging by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Handling {
-    Nothing,
+    Skip,
     Source,
     Archive,
     History,
 }
 
 impl Collector {
-    pub(super) fn new(list: &StudentFiles, unpack: Unpack) -> Collector {
+    pub(super) fn new(student_files: &StudentFiles, unpack: Unpack) -> Collector {
         let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_lowercase();
         Collector {
-            wanted: list.files().into_iter().chain([OWN_CORE]).map(name).collect(),
+            student_file_names: student_files.files().into_iter().chain([OWN_CORE]).map(name).collect(),
             candidates: Vec::new(),
-            others: BTreeSet::new(),
+            other_files: BTreeSet::new(),
             anomalies: BTreeMap::new(),
             notes: Vec::new(),
             read_errors: Vec::new(),
             piece_number: 0,
             git: None,
             entries: 0,
-            unpacked: 0,
+            unpacked_bytes: 0,
             unpack,
         }
     }
@@ -102,13 +102,13 @@ impl Collector {
     /// Returns whether the submission contains a student-designed core, in which case the usual Raft files are ignored.
     pub(super) fn has_own_core(&self) -> bool {
         let is_own = |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
-        self.candidates.iter().any(|one| one.path.last().is_some_and(is_own))
+        self.candidates.iter().any(|candidate| candidate.path.last().is_some_and(is_own))
     }
 
     /// Records why a file may be missing.
-    pub(super) fn record_read_error(&mut self, sentence: String) {
-        if !self.read_errors.contains(&sentence) {
-            self.read_errors.push(sentence);
+    pub(super) fn record_read_error(&mut self, message: String) {
+        if !self.read_errors.contains(&message) {
+            self.read_errors.push(message);
         }
     }
 
@@ -118,36 +118,36 @@ impl Collector {
     }
 
     /// Records an unusual entry.
-    pub(super) fn record_anomaly(&mut self, odd: Anomaly, path: &str) {
-        self.anomalies.entry(odd).or_insert_with(|| (0, names::display_name(path))).0 += 1;
+    pub(super) fn record_anomaly(&mut self, anomaly: Anomaly, path: &str) {
+        self.anomalies.entry(anomaly).or_insert_with(|| (0, names::display_name(path))).0 += 1;
     }
 
     /// Counts a file or folder toward the entry limit and returns how to handle it. `inside` is the number of enclosing
     /// archives.
-    pub(super) fn classify(&mut self, path: &str, inside: usize) -> Handling {
+    pub(super) fn classify(&mut self, path: &str, depth: usize) -> Handling {
         self.entries += 1;
-        let (way, leads_out) = names::split_path(path);
-        let Some(name) = way.last() else { return Handling::Nothing };
-        if !path.ends_with(['/', '\\']) && self.git.as_mut().is_some_and(|git| git.wants(&way)) {
+        let (components, is_outside) = names::split_path(path);
+        let Some(name) = components.last() else { return Handling::Skip };
+        if !path.ends_with(['/', '\\']) && self.git.as_mut().is_some_and(|git| git.wants(&components)) {
             return Handling::History;
         }
-        if way.iter().any(|part| SKIPPED_FOLDERS.contains(&part.to_lowercase().as_str()))
+        if components.iter().any(|part| SKIPPED_FOLDERS.contains(&part.to_lowercase().as_str()))
             || path.ends_with(['/', '\\'])
         {
-            return Handling::Nothing;
+            return Handling::Skip;
         }
-        if leads_out {
-            self.record_anomaly(Anomaly::LeadsOut, path);
+        if is_outside {
+            self.record_anomaly(Anomaly::OutsideArchive, path);
         }
-        if self.wanted.contains(&names::canonical_name(name)) {
+        if self.student_file_names.contains(&names::canonical_name(name)) {
             return Handling::Source;
         }
-        if name.to_lowercase().ends_with(".rs") && self.others.len() < MAX_OTHER_FILES {
-            self.others.insert(way.join("/"));
+        if name.to_lowercase().ends_with(".rs") && self.other_files.len() < MAX_OTHER_FILES {
+            self.other_files.insert(components.join("/"));
         }
         match archives::extension_len(name) {
-            Some(_) if inside < 2 && !name.starts_with('.') => Handling::Archive,
-            _ => Handling::Nothing,
+            Some(_) if depth < 2 && !name.starts_with('.') => Handling::Archive,
+            _ => Handling::Skip,
         }
     }
 
@@ -170,24 +170,25 @@ impl Collector {
     }
 
     /// Reads a file as a source file or an archive, according to `want`.
-    pub(super) fn read(&mut self, want: Handling, path: &str, reader: &mut dyn Read, inside: usize) {
-        match want {
-            Handling::Nothing => {}
+    pub(super) fn read(&mut self, handling: Handling, path: &str, reader: &mut dyn Read, depth: usize) {
+        match handling {
+            Handling::Skip => {}
             Handling::Source => self.read_source(path, reader),
             // A history that is incomplete cannot be opened, which leaves the submission without a time.
             Handling::History => drop(self.git.as_mut().map(|git| git.copy(path, reader))),
             Handling::Archive => {
-                let most = if inside == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
-                match Input::copy_of(reader, most) {
-                    Ok(Some(input)) => self.read_file(path, input, inside),
+                let max_bytes =
+                    if depth == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
+                match Input::copy_of(reader, max_bytes) {
+                    Ok(Some(input)) => self.read_file(path, input, depth),
                     Ok(None) => {
                         let problem = format!(
                             "is larger than {} MiB and was not read. Submit it again without the `target` folder.",
-                            most >> 20
+                            max_bytes >> 20
                         );
                         self.reject(path, &problem);
                     }
-                    Err(why) => self.record_io_error(path, &why),
+                    Err(error) => self.record_io_error(path, &error),
                 }
             }
         }
@@ -200,8 +201,8 @@ impl Collector {
             self.record_read_error(format!(
                 "More than {MAX_CANDIDATES} files have the same name as a lab file. The rest were ignored."
             ));
-        } else if let Err(why) = reader.take(MAX_SOURCE_BYTES + 1).read_to_end(&mut bytes) {
-            self.record_io_error(path, &why);
+        } else if let Err(error) = reader.take(MAX_SOURCE_BYTES + 1).read_to_end(&mut bytes) {
+            self.record_io_error(path, &error);
         } else if bytes.len() as u64 > MAX_SOURCE_BYTES {
             self.reject(path, "is larger than 1 MiB and was not read.");
         } else {
@@ -211,8 +212,8 @@ impl Collector {
     }
 
     /// Reads a file that may be an archive. `inside` is the number of enclosing archives.
-    pub(super) fn read_file(&mut self, path: &str, input: Input, inside: usize) {
-        (self.unpack)(self, path, input, inside);
+    pub(super) fn read_file(&mut self, path: &str, input: Input, depth: usize) {
+        (self.unpack)(self, path, input, depth);
     }
 
     /// Records that part of the submission is corrupt.
@@ -221,27 +222,27 @@ impl Collector {
     }
 
     /// Records that the system refused to read a file or folder.
-    pub(super) fn record_unreadable(&mut self, path: &str, why: &io::Error) {
-        self.record_read_error(format!("Cannot read {}: {why}.", names::display_name(path)));
+    pub(super) fn record_unreadable(&mut self, path: &str, error: &io::Error) {
+        self.record_read_error(format!("Cannot read {}: {error}.", names::display_name(path)));
     }
 
     /// Records a read error. Local failures, such as a full disk, are not blamed on the student.
-    pub(super) fn record_io_error(&mut self, path: &str, why: &io::Error) {
-        match why.raw_os_error() {
-            Some(_) => self.record_unreadable(path, why),
+    pub(super) fn record_io_error(&mut self, path: &str, error: &io::Error) {
+        match error.raw_os_error() {
+            Some(_) => self.record_unreadable(path, error),
             None => self.record_damage(path),
         }
     }
 
     /// Wraps a reader to limit how much data is decompressed and skipped across all archives in the submission.
     pub(super) fn metered<'a>(&mut self, reader: &'a mut dyn Read) -> MeteredReader<'a> {
-        MeteredReader { reader, left: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked) }
+        MeteredReader { reader, remaining: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked_bytes) }
     }
 
     /// Updates the total amount of decompressed data. Returns whether the limit has been reached.
-    pub(super) fn track_unpacked(&mut self, left: u64, path: &str) -> bool {
-        self.unpacked = MAX_SKIPPED_BYTES - left;
-        if left == 0 {
+    pub(super) fn track_unpacked(&mut self, remaining: u64, path: &str) -> bool {
+        self.unpacked_bytes = MAX_SKIPPED_BYTES - remaining;
+        if remaining == 0 {
             self.record_read_error(format!(
                 "{} contains more than {} GiB of data, and the rest was not read. Submit it again without the \
                  `target` folder.",
@@ -249,24 +250,24 @@ impl Collector {
                 MAX_SKIPPED_BYTES >> 30
             ));
         }
-        left == 0
+        remaining == 0
     }
 }
 
 /// A reader that fails after a maximum number of bytes.
 pub(super) struct MeteredReader<'a> {
     reader: &'a mut dyn Read,
-    pub(super) left: u64,
+    pub(super) remaining: u64,
 }
 
 impl Read for MeteredReader<'_> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.left == 0 {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.remaining == 0 {
             return Err(io::Error::other("it is too large"));
         }
-        let most = into.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
-        let count = self.reader.read(&mut into[..most])?;
-        self.left -= count as u64;
+        let max_bytes = buffer.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX));
+        let count = self.reader.read(&mut buffer[..max_bytes])?;
+        self.remaining -= count as u64;
         Ok(count)
     }
 }

@@ -25,32 +25,32 @@ pub struct ClassContents {
 /// # Errors
 /// Returns an error if the class cannot be read or contains no submission.
 pub fn find(class: &Path) -> Result<ClassContents, String> {
-    let shown = class.display();
-    let cannot = |why: io::Error| format!("cannot read {shown}: {why}");
+    let display_path = class.display();
+    let io_error = |error: io::Error| format!("cannot read {display_path}: {error}");
     let mut notes = Vec::new();
-    let is_folder = std::fs::metadata(class).map_err(cannot)?.is_dir();
+    let is_folder = std::fs::metadata(class).map_err(io_error)?.is_dir();
     let entries = if is_folder {
-        class_entries::in_folder(class, &mut notes).map_err(cannot)?
+        class_entries::in_folder(class, &mut notes).map_err(io_error)?
     } else {
         class_entries::in_archive(class, false)?.ok_or_else(|| {
             format!(
-                "{shown} is neither a folder nor an archive. Specify the folder that contains the submissions"
+                "{display_path} is neither a folder nor an archive. Specify the folder that contains the submissions"
             )
         })?
     };
     if class_entries::is_single_submission(&entries) {
         return Ok(ClassContents { submissions: vec![Submission::from_path(class)], notes });
     }
-    let mut found = collect_submissions(class, class_entries::unwrap_class(entries), notes);
-    if found.submissions.is_empty() {
-        let seen = found.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
+    let mut contents = collect_submissions(class, class_entries::unwrap_class(entries), notes);
+    if contents.submissions.is_empty() {
+        let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
         return Err(format!(
-            "no submissions found in {shown}. It must contain a folder, an archive or a repository for each \
-             student.{seen}"
+            "no submissions found in {display_path}. It must contain a folder, an archive or a repository for each \
+             student.{first_note}"
         ));
     }
-    found.submissions.sort_by(|one, two| one.id.cmp(&two.id));
-    Ok(found)
+    contents.submissions.sort_by(|left, right| left.id.cmp(&right.id));
+    Ok(contents)
 }
 
 /// Groups the entries of a class by student.
@@ -58,17 +58,18 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
     notes.extend(entries.iter().filter_map(|entry| misplaced_file_note(class, entry)));
     let metadata = entries.iter().find(|entry| is_metadata(entry));
     let metadata = metadata.and_then(|entry| read_text(entry.pieces.first()?));
-    let mut told = metadata.map(|text| gradescope::read(&text)).unwrap_or_default();
+    let mut metadata_by_folder = metadata.map(|text| gradescope::read(&text)).unwrap_or_default();
     let mut ids = Ids::default();
     let mut submissions = Vec::new();
-    for all in by_student(entries, &mut notes) {
-        let mut submission = latest_submission(class, all, &mut notes);
+    for entries in by_student(entries, &mut notes) {
+        let mut submission = latest_submission(class, entries, &mut notes);
         let folder = submission.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if let Some(about) = told.remove(&folder) {
+        if let Some(metadata) = metadata_by_folder.remove(&folder) {
             submission.platform = Platform::Gradescope;
-            submission.submitted_at = about.handed_in;
-            submission.submitters = if about.who.is_empty() { submission.submitters } else { about.who };
-        } else if let (true, [Piece { place: Location::Disk(path), .. }]) =
+            submission.submitted_at = metadata.submitted_at;
+            submission.submitters =
+                if metadata.submitters.is_empty() { submission.submitters } else { metadata.submitters };
+        } else if let (true, [Piece { location: Location::Disk(path), .. }]) =
             (submission.platform.uses_commits(), &submission.pieces[..])
         {
             submission.submitted_at = repository::last_commit_time(path);
@@ -83,9 +84,14 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
     for submission in &mut submissions {
         submission.id = assign_id(submission, &names, &mut ids);
     }
-    let lost: BTreeSet<String> = told.into_keys().map(|folder| names::display_name(&folder)).collect();
-    if !lost.is_empty() {
-        notes.push(format!("{} lists folders that do not exist: {}.", gradescope::FILE, names::list(&lost)));
+    let missing_folders: BTreeSet<String> =
+        metadata_by_folder.into_keys().map(|folder| names::display_name(&folder)).collect();
+    if !missing_folders.is_empty() {
+        notes.push(format!(
+            "{} lists folders that do not exist: {}.",
+            gradescope::FILE,
+            names::list(&missing_folders)
+        ));
     }
     ClassContents { submissions, notes }
 }
@@ -103,14 +109,19 @@ fn base_id(submission: &Submission) -> String {
     submission
         .submitters
         .first()
-        .and_then(|who| who.identifiers.first())
+        .and_then(|identity| identity.identifiers.first())
         .map(|word| names::to_id(word))
         .unwrap_or_default()
 }
 
 fn assign_id(submission: &Submission, names: &BTreeMap<String, usize>, ids: &mut Ids) -> String {
-    let words: Vec<&str> =
-        submission.submitters.iter().take(1).flat_map(|who| &who.identifiers).map(String::as_str).collect();
+    let words: Vec<&str> = submission
+        .submitters
+        .iter()
+        .take(1)
+        .flat_map(|identity| &identity.identifiers)
+        .map(String::as_str)
+        .collect();
     let first = base_id(submission);
     // If two names map to the same ID (文 and 闻 are both `wen`), both get a suffix: a number or a hash of the name. If
     // only the second one did, a later submission could take over another student's ID, and with it their grades.
@@ -143,7 +154,7 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
         }
         _ => return None,
     };
-    let is_read = matches!(&entry.pieces[..], [Piece { place: Location::Disk(path), .. }] if path.parent() == Some(class));
+    let is_read = matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if path.parent() == Some(class));
     let advice = "move it to the top level of the folder being graded, or pass it with";
     (!is_read).then(|| {
         format!("{name} is in a subfolder of {} and is ignored; {advice} {option}.", class.display())
@@ -152,90 +163,97 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
 
 /// Groups the entries by student, together with the information in their names.
 fn by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedName, Entry)>> {
-    let frame = common_affixes(&entries);
+    let affixes = common_affixes(&entries);
     let mut students: BTreeMap<(bool, String), Vec<(ParsedName, Entry)>> = BTreeMap::new();
     for entry in entries {
         if is_auxiliary(&entry) || is_metadata(&entry) {
             continue;
         }
-        let mut named = platforms::parse(&entry.name, entry.is_folder);
-        if named.is_plain() && !entry.is_folder && !is_archive(&entry) {
+        let mut parsed = platforms::parse(&entry.name, entry.is_folder);
+        if parsed.is_plain() && !entry.is_folder && !is_archive(&entry) {
             notes.push(format!("{} is not a submission.", names::display_name(&entry.name)));
             continue;
         }
-        if let (Platform::Plain, Some(student)) = (named.platform, frame.strip(&named.who.identifiers[0])) {
-            (named.key, named.platform) =
+        if let (Platform::Plain, Some(student)) =
+            (parsed.platform, affixes.strip(&parsed.submitter.identifiers[0]))
+        {
+            (parsed.key, parsed.platform) =
                 (normalize(student), if is_repository(&entry) { Platform::GitHub } else { Platform::Plain });
-            named.who.identifiers.insert(0, student.to_owned());
+            parsed.submitter.identifiers.insert(0, student.to_owned());
         }
         // One student's platform ID can collide with another student's plain folder name.
-        let key = (named.platform.uses_commits(), named.key.clone());
-        students.entry(key).or_default().push((named, entry));
+        let key = (parsed.platform.uses_commits(), parsed.key.clone());
+        students.entry(key).or_default().push((parsed, entry));
     }
     students.into_values().collect()
 }
 
 /// Builds a student's submission from the relevant entries: all files that were submitted together, or else the latest
 /// one. The result has no ID yet.
-fn latest_submission(class: &Path, mut all: Vec<(ParsedName, Entry)>, notes: &mut Vec<String>) -> Submission {
+fn latest_submission(
+    class: &Path,
+    mut entries: Vec<(ParsedName, Entry)>,
+    notes: &mut Vec<String>,
+) -> Submission {
     let changed = |entry: &Entry| match &entry.pieces[..] {
-        [Piece { place: Location::Disk(path), .. }] => {
-            std::fs::metadata(path).and_then(|about| about.modified()).ok()
+        [Piece { location: Location::Disk(path), .. }] => {
+            std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
         }
         _ => None,
     };
-    all.sort_by_cached_key(|(named, entry)| {
-        (named.handed_in, named.number, changed(entry), entry.name.clone())
+    entries.sort_by_cached_key(|(parsed, entry)| {
+        (parsed.submitted_at, parsed.number, changed(entry), entry.name.clone())
     });
-    let (last, last_name) = all
+    let (last, last_name) = entries
         .last()
-        .map(|(named, entry)| (named.clone(), entry.name.clone()))
+        .map(|(parsed, entry)| (parsed.clone(), entry.name.clone()))
         .expect("every student has at least one entry");
-    let together = |named: &ParsedName| match named.platform {
+    let is_in_last_upload = |parsed: &ParsedName| match parsed.platform {
         Platform::Moodle => true,
         // Late and on-time files were not submitted together.
-        Platform::Canvas => named.late == last.late,
-        Platform::Blackboard => named.handed_in == last.handed_in,
+        Platform::Canvas => parsed.late == last.late,
+        Platform::Blackboard => parsed.submitted_at == last.submitted_at,
         _ => false,
     };
-    let (counting, earlier): (Vec<_>, Vec<_>) =
-        all.into_iter().partition(|(named, entry)| together(named) || entry.name == last_name);
+    let (latest, earlier): (Vec<_>, Vec<_>) =
+        entries.into_iter().partition(|(parsed, entry)| is_in_last_upload(parsed) || entry.name == last_name);
     if !earlier.is_empty() {
-        let is_known = |(named, _): &(ParsedName, Entry)| {
-            named.handed_in.is_some_and(|time| Some(time) < last.handed_in) || named.number < last.number
+        let is_known = |(parsed, _): &(ParsedName, Entry)| {
+            parsed.submitted_at.is_some_and(|time| Some(time) < last.submitted_at)
+                || parsed.number < last.number
         };
-        let doubt = if earlier.iter().all(is_known) {
+        let caveat = if earlier.iter().all(is_known) {
             ""
         } else {
             " That is judged by the files' dates and names, so delete the others if it is wrong."
         };
         let earlier = earlier.iter().map(|(_, entry)| names::display_name(&entry.name)).collect();
         notes.push(format!(
-            "{} was used because it is newer than {}.{doubt}",
+            "{} was used because it is newer than {}.{caveat}",
             names::display_name(&last_name),
             names::list(&earlier)
         ));
     }
-    let path = match &counting[..] {
-        [(_, only)] => match &only.pieces[..] {
-            [Piece { place: Location::Disk(path), .. }] => path.clone(),
-            _ => class.join(&only.name),
+    let path = match &latest[..] {
+        [(_, entry)] => match &entry.pieces[..] {
+            [Piece { location: Location::Disk(path), .. }] => path.clone(),
+            _ => class.join(&entry.name),
         },
         _ => class.to_owned(),
     };
     // With a folder, there is no way to tell which file was submitted last.
-    let number = if counting.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
-    let pieces = counting.into_iter().flat_map(|(ParsedName { file, .. }, entry)| {
+    let number = if latest.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
+    let pieces = latest.into_iter().flat_map(|(ParsedName { file, .. }, entry)| {
         let keeps_name = entry.is_folder || file.is_empty();
-        let named =
+        let rename =
             move |piece: Piece| if keeps_name { piece } else { Piece { name: file.clone(), ..piece } };
-        entry.pieces.into_iter().map(named)
+        entry.pieces.into_iter().map(rename)
     });
     Submission {
         id: String::new(),
         path,
-        submitters: vec![last.who],
-        submitted_at: last.handed_in,
+        submitters: vec![last.submitter],
+        submitted_at: last.submitted_at,
         time_source: TimeSource::Platform,
         marked_late: last.late,
         number,
@@ -247,21 +265,21 @@ fn latest_submission(class: &Path, mut all: Vec<(ParsedName, Entry)>, notes: &mu
 }
 
 fn is_repository(entry: &Entry) -> bool {
-    matches!(&entry.pieces[..], [Piece { place: Location::Disk(path), .. }] if repository::is_repository(path))
+    matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if repository::is_repository(path))
 }
 
 /// Finds the common prefix and suffix of names that match no platform's pattern.
 fn common_affixes(entries: &[Entry]) -> Affixes {
-    let plain = |entry: &&Entry| {
-        let named = platforms::parse(&entry.name, entry.is_folder);
+    let plain_name = |entry: &&Entry| {
+        let parsed = platforms::parse(&entry.name, entry.is_folder);
         let is_student = entry.is_folder || archives::extension_len(&entry.name).is_some();
-        (is_student && !is_auxiliary(entry) && named.platform == Platform::Plain)
-            .then(|| named.who.identifiers[0].clone())
+        (is_student && !is_auxiliary(entry) && parsed.platform == Platform::Plain)
+            .then(|| parsed.submitter.identifiers[0].clone())
     };
-    let names: Vec<String> = entries.iter().filter_map(|entry| plain(&entry)).collect();
+    let names: Vec<String> = entries.iter().filter_map(|entry| plain_name(&entry)).collect();
     // Two names with a common prefix may be a coincidence, unless they are repositories.
-    let enough = names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
-    if enough {
+    let is_pattern = names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
+    if is_pattern {
         Affixes::from_names(&names.iter().map(String::as_str).collect::<Vec<_>>())
     } else {
         Affixes::default()
@@ -270,23 +288,23 @@ fn common_affixes(entries: &[Entry]) -> Affixes {
 
 /// Returns whether a file is an archive, judging by its name or first bytes.
 fn is_archive(entry: &Entry) -> bool {
-    let by_bytes = |path: &Path| {
-        let beginning =
+    let has_archive_header = |path: &Path| {
+        let prefix =
             folder::open(path).and_then(Input::new).and_then(|input| input.read_prefix(HEADER_BYTES));
-        beginning.is_ok_and(|beginning| archives::detect_format(&beginning).is_some())
+        prefix.is_ok_and(|prefix| archives::detect_format(&prefix).is_some())
     };
-    let is_packed = || {
+    let looks_like_archive = || {
         archives::extension_len(&entry.name).is_some()
-            || matches!(&entry.pieces[..], [Piece { place: Location::Disk(path), .. }] if by_bytes(path))
+            || matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if has_archive_header(path))
     };
-    !archives::is_document(&entry.name) && is_packed()
+    !archives::is_document(&entry.name) && looks_like_archive()
 }
 
 /// Returns the text of a small file in a class.
 fn read_text(piece: &Piece) -> Option<String> {
     const MAX_TEXT_BYTES: u64 = 256 * 1024 * 1024;
     let mut bytes = Vec::new();
-    match &piece.place {
+    match &piece.location {
         Location::Disk(path) => folder::open(path).ok()?.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?,
         Location::Zipped(archive, index) => {
             (**archive).clone().by_index(*index).ok()?.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?

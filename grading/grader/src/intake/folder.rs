@@ -21,18 +21,18 @@ pub(super) enum Kind {
 }
 
 /// Reads a submitted file or folder.
-pub(super) fn read_piece(seen: &mut Collector, path: &Path, name: &str) {
-    let shown =
+pub(super) fn read_piece(collector: &mut Collector, path: &Path, name: &str) {
+    let display_path =
         if name.is_empty() { path.file_name().unwrap_or_default().to_string_lossy() } else { name.into() };
     let result = match Folder::kind_of(path) {
-        Ok(Kind::Folder) => Folder::open(path).map(|folder| walk(seen, &folder, name, 0)),
-        Ok(Kind::File) => open(path).and_then(Input::new).map(|input| seen.read_file(name, input, 0)),
-        Ok(Kind::Link) => return seen.record_anomaly(Anomaly::Link, &shown),
-        Ok(Kind::Other) => return seen.record_anomaly(Anomaly::NoFile, &shown),
-        Err(why) => Err(why),
+        Ok(Kind::Folder) => Folder::open(path).map(|folder| walk(collector, &folder, name, 0)),
+        Ok(Kind::File) => open(path).and_then(Input::new).map(|input| collector.read_file(name, input, 0)),
+        Ok(Kind::Link) => return collector.record_anomaly(Anomaly::Link, &display_path),
+        Ok(Kind::Other) => return collector.record_anomaly(Anomaly::SpecialFile, &display_path),
+        Err(error) => Err(error),
     };
-    if let Err(why) = result {
-        seen.record_unreadable(&shown, &why);
+    if let Err(error) = result {
+        collector.record_unreadable(&display_path, &error);
     }
 }
 
@@ -43,39 +43,40 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     Folder::open(parent)?.file(&name.to_string_lossy())
 }
 
-fn walk(seen: &mut Collector, folder: &Folder, path: &str, depth: usize) {
+fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
     let entries = match folder.entries() {
         Ok(entries) => entries,
-        Err(why) => {
-            return seen.record_unreadable(path, &why);
+        Err(error) => {
+            return collector.record_unreadable(path, &error);
         }
     };
     for (name, kind) in entries {
-        if seen.is_full() {
+        if collector.is_full() {
             return;
         }
         let path = names::join_path(path, &name);
         match kind {
             Kind::Folder if depth >= MAX_DEPTH => {
-                seen.record_read_error(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
+                collector
+                    .record_read_error(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
             }
             // Entries of a skipped folder do not even count towards the limit.
-            Kind::Folder if !seen.should_enter(&path) => {}
+            Kind::Folder if !collector.should_enter(&path) => {}
             Kind::Folder => match folder.folder(&name) {
-                Ok(folder) => walk(seen, &folder, &path, depth + 1),
-                Err(why) => seen.record_unreadable(&path, &why),
+                Ok(folder) => walk(collector, &folder, &path, depth + 1),
+                Err(error) => collector.record_unreadable(&path, &error),
             },
-            kind => match (seen.classify(&path, 0), kind) {
-                (Handling::Nothing, _) => {}
-                (_, Kind::Link) => seen.record_anomaly(Anomaly::Link, &path),
-                (_, Kind::Other) => seen.record_anomaly(Anomaly::NoFile, &path),
-                (want, _) => match folder.file(&name) {
-                    Ok(file) if want == Handling::Archive => match Input::new(file) {
-                        Ok(input) => seen.read_file(&path, input, 0),
-                        Err(why) => seen.record_io_error(&path, &why),
+            kind => match (collector.classify(&path, 0), kind) {
+                (Handling::Skip, _) => {}
+                (_, Kind::Link) => collector.record_anomaly(Anomaly::Link, &path),
+                (_, Kind::Other) => collector.record_anomaly(Anomaly::SpecialFile, &path),
+                (handling, _) => match folder.file(&name) {
+                    Ok(file) if handling == Handling::Archive => match Input::new(file) {
+                        Ok(input) => collector.read_file(&path, input, 0),
+                        Err(error) => collector.record_io_error(&path, &error),
                     },
-                    Ok(mut file) => seen.read(want, &path, &mut file, 0),
-                    Err(why) => seen.record_unreadable(&path, &why),
+                    Ok(mut file) => collector.read(handling, &path, &mut file, 0),
+                    Err(error) => collector.record_unreadable(&path, &error),
                 },
             },
         }
@@ -98,8 +99,8 @@ mod system {
 
     const FOLDER: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
 
-    fn kind(of: FileType) -> Kind {
-        match of {
+    fn kind(file_type: FileType) -> Kind {
+        match file_type {
             FileType::Directory => Kind::Folder,
             FileType::RegularFile => Kind::File,
             FileType::Symlink => Kind::Link,
@@ -109,8 +110,8 @@ mod system {
 
     impl Folder {
         pub(in crate::intake) fn kind_of(path: &Path) -> io::Result<Kind> {
-            let found = statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW)?;
-            Ok(kind(FileType::from_raw_mode(found.st_mode)))
+            let stat = statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW)?;
+            Ok(kind(FileType::from_raw_mode(stat.st_mode)))
         }
 
         pub(in crate::intake) fn open(path: &Path) -> io::Result<Folder> {
@@ -123,8 +124,9 @@ mod system {
 
         /// Opens a file. Does not block if the file has been replaced with a pipe.
         pub(in crate::intake) fn file(&self, name: &str) -> io::Result<File> {
-            let how = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-            let file = File::from(openat(&self.0, name, how, Mode::empty())?);
+            let flags =
+                OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+            let file = File::from(openat(&self.0, name, flags, Mode::empty())?);
             if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("not a regular file")) }
         }
 
@@ -141,14 +143,14 @@ mod system {
                 let kind = match entry.file_type() {
                     // Some file systems do not report the type.
                     FileType::Unknown => match statat(&self.0, name, AtFlags::SYMLINK_NOFOLLOW) {
-                        Ok(found) => kind(FileType::from_raw_mode(found.st_mode)),
+                        Ok(stat) => kind(FileType::from_raw_mode(stat.st_mode)),
                         Err(_) => continue,
                     },
-                    known => kind(known),
+                    file_type => kind(file_type),
                 };
                 entries.push((name.to_owned(), kind));
             }
-            entries.sort_by(|(one, _), (two, _)| one.cmp(two));
+            entries.sort_by(|(left, _), (right, _)| left.cmp(right));
             Ok(entries)
         }
     }
@@ -164,11 +166,11 @@ mod system {
     /// A folder. On this platform, a symlink is followed only if it is swapped in just as the file is being opened.
     pub(in crate::intake) struct Folder(PathBuf);
 
-    fn kind(of: std::fs::FileType) -> Kind {
+    fn kind(file_type: std::fs::FileType) -> Kind {
         match () {
-            () if of.is_symlink() => Kind::Link,
-            () if of.is_dir() => Kind::Folder,
-            () if of.is_file() => Kind::File,
+            () if file_type.is_symlink() => Kind::Link,
+            () if file_type.is_dir() => Kind::Folder,
+            () if file_type.is_file() => Kind::File,
             () => Kind::Other,
         }
     }
@@ -208,7 +210,7 @@ mod system {
                     entries.push((name.to_owned(), kind(entry.file_type()?)));
                 }
             }
-            entries.sort_by(|(one, _), (two, _)| one.cmp(two));
+            entries.sort_by(|(left, _), (right, _)| left.cmp(right));
             Ok(entries)
         }
     }

@@ -3,7 +3,7 @@
 //! Only three kinds of lines matter, so there is no need for a YAML parser.
 
 use super::Identity;
-use crate::dates::{self, Written};
+use crate::dates::{self, ParsedDate};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::collections::BTreeMap;
@@ -15,19 +15,19 @@ pub(super) const FILE: &str = "submission_metadata.yml";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FolderMetadata {
     /// All members of the group.
-    pub(super) who: Vec<Identity>,
-    pub(super) handed_in: Option<Timestamp>,
+    pub(super) submitters: Vec<Identity>,
+    pub(super) submitted_at: Option<Timestamp>,
 }
 
 /// Parses the file. Lines that are not understood are ignored.
 pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
-    let mut all: BTreeMap<String, FolderMetadata> = BTreeMap::new();
+    let mut metadata_by_folder: BTreeMap<String, FolderMetadata> = BTreeMap::new();
     let mut folder = String::new();
     // The top-level key of the folder entry that the current line belongs to.
     let mut section = String::new();
     for line in text.lines() {
         let depth = line.len() - line.trim_start().len();
-        let begins_person = line.trim_start().starts_with("- ");
+        let starts_person = line.trim_start().starts_with("- ");
         let Some((key, value)) =
             line.trim_start().trim_start_matches("- ").split_once(": ").or_else(|| {
                 line.trim_start().trim_start_matches("- ").strip_suffix(':').map(|key| (key, ""))
@@ -37,35 +37,35 @@ pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
         };
         let key = key.trim_matches(':').trim_matches(['"', '\'']);
         let value = unquote(value);
-        if depth == 0 && !begins_person {
+        if depth == 0 && !starts_person {
             folder = key.to_owned();
             section.clear();
             continue;
         }
-        if depth == 2 && !begins_person {
+        if depth == 2 && !starts_person {
             section = key.to_owned();
         }
-        let about = all.entry(folder.clone()).or_default();
+        let metadata = metadata_by_folder.entry(folder.clone()).or_default();
         match (section.as_str(), key) {
             ("submitters", "name" | "sid" | "email") => {
-                if begins_person || about.who.is_empty() {
-                    about.who.push(Identity::default());
+                if starts_person || metadata.submitters.is_empty() {
+                    metadata.submitters.push(Identity::default());
                 }
-                if let (Some(who), false) = (about.who.last_mut(), value.is_empty()) {
+                if let (Some(identity), false) = (metadata.submitters.last_mut(), value.is_empty()) {
                     // An email address is the best identifier, followed by a student number.
-                    let at = if key == "email" { 0 } else { who.identifiers.len() };
-                    who.identifiers.insert(at, value);
+                    let index = if key == "email" { 0 } else { identity.identifiers.len() };
+                    identity.identifiers.insert(index, value);
                 }
             }
             // Older exports contain a serialized Ruby object here, with the time on a separate line.
             ("created_at", "created_at" | "utc") => {
-                about.handed_in = about.handed_in.or_else(|| parse_time(&value))
+                metadata.submitted_at = metadata.submitted_at.or_else(|| parse_time(&value))
             }
             _ => {}
         }
     }
-    all.retain(|_, about| *about != FolderMetadata::default());
-    all
+    metadata_by_folder.retain(|_, metadata| *metadata != FolderMetadata::default());
+    metadata_by_folder
 }
 
 /// Removes the quotes from a value.
@@ -84,7 +84,7 @@ fn unquote(value: &str) -> String {
 fn parse_time(value: &str) -> Option<Timestamp> {
     let words: Vec<&str> = value.split_whitespace().filter(|word| !word.starts_with(['&', '!'])).collect();
     match dates::parse(&words.join(" "), &TimeZone::UTC).ok()? {
-        Written::Local(time) | Written::Exact(time) => Some(time),
-        Written::Day(_) => None,
+        ParsedDate::Local(time) | ParsedDate::Exact(time) => Some(time),
+        ParsedDate::Day(_) => None,
     }
 }

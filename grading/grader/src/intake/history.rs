@@ -2,7 +2,9 @@
 
 use super::archived_git::ArchivedGit;
 use super::repository::Repository;
-use super::{ExtractedFiles, Location, Piece, Platform, Submission, Submitted, TimeSource, choose, unpack};
+use super::{
+    ExtractedFiles, Location, Piece, Platform, Submission, SubmissionTime, TimeSource, choose, unpack,
+};
 use labs::student_files::StudentFiles;
 
 /// The commits of a submission.
@@ -15,50 +17,50 @@ pub struct History {
 impl History {
     /// Returns the history of a submission whose time is a commit's date. A platform's time cannot be forged, so commits
     /// do not compete with it.
-    pub fn of(submission: &Submission, list: &StudentFiles) -> Option<History> {
+    pub fn for_submission(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
         submission.submitted().filter(|submitted| submitted.source == TimeSource::Commit)?;
         let on_disk = match &submission.pieces[..] {
-            [Piece { place: Location::Disk(path), .. }] => Repository::at(path),
+            [Piece { location: Location::Disk(path), .. }] => Repository::at(path),
             _ => None,
         };
         on_disk
             .map(|repository| History { repository, _copy: None })
-            .or_else(|| History::inside(submission, list))
+            .or_else(|| History::find_nested(submission, student_files))
     }
 
     /// Returns the history of a repository inside a submission, if its last commit has the files that are graded.
-    fn inside(submission: &Submission, list: &StudentFiles) -> Option<History> {
-        let mut seen = unpack::collector(list);
-        seen.git = Some(ArchivedGit::default());
-        submission.pieces.iter().for_each(|piece| unpack::read_piece(&mut seen, piece));
-        let copy = seen.git.take()?;
+    fn find_nested(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
+        let mut collector = unpack::collector(student_files);
+        collector.git = Some(ArchivedGit::default());
+        submission.pieces.iter().for_each(|piece| unpack::read_piece(&mut collector, piece));
+        let copy = collector.git.take()?;
         let history = History { repository: copy.open()?, _copy: Some(copy) };
-        let committed = history.files(&history.repository.commit, list)?.files;
-        (committed == super::extract(submission, list).files).then_some(history)
+        let committed = history.files(&history.repository.commit, student_files)?.files;
+        (committed == super::extract(submission, student_files).files).then_some(history)
     }
 
     /// Returns the commits of the branch itself, and then all its ancestors. Either may have the version that a student
     /// had at some time: the second also contains merged branches, but those may be the instructor's.
-    pub fn lines(&self) -> [Vec<Submitted>; 2] {
+    pub fn lines(&self) -> [Vec<SubmissionTime>; 2] {
         [true, false].map(|first_parent| self.repository.commits(first_parent))
     }
 
     /// Returns the student files of a commit; `None` if it has none, or cannot be read.
-    pub fn files(&self, commit: &str, list: &StudentFiles) -> Option<ExtractedFiles> {
-        let mut seen = unpack::collector(list);
-        self.repository.read(commit, &mut seen).ok()?;
-        Some(choose::choose(seen, list)).filter(|files| files.review_reason.is_none())
+    pub fn files(&self, commit: &str, student_files: &StudentFiles) -> Option<ExtractedFiles> {
+        let mut collector = unpack::collector(student_files);
+        self.repository.read(commit, &mut collector).ok()?;
+        Some(choose::choose(collector, student_files)).filter(|files| files.review_reason.is_none())
     }
 }
 
 impl Submission {
     /// Gives a submission without a time the date of the last commit of a repository inside it.
-    pub fn find_time_inside(&mut self, list: &StudentFiles) {
+    pub fn find_time_inside(&mut self, student_files: &StudentFiles) {
         // Canvas says whether a submission is late.
         if self.submitted_at.is_none()
             && self.platform != Platform::Canvas
-            && let Some(time) =
-                History::inside(self, list).and_then(|history| history.repository.last_commit_time())
+            && let Some(time) = History::find_nested(self, student_files)
+                .and_then(|history| history.repository.last_commit_time())
         {
             self.set_time(time, TimeSource::Commit);
         }

@@ -24,7 +24,7 @@ pub(super) struct Input {
     length: u64,
     position: u64,
     block: Vec<u8>,
-    block_at: u64,
+    block_offset: u64,
     /// The remaining read budget in bytes, shared by all clones of this reader. `u64::MAX` means no limit.
     read_budget: Arc<AtomicU64>,
 }
@@ -39,25 +39,25 @@ impl Input {
     /// Creates a reader for an open file.
     pub(super) fn new(mut file: impl Read + Seek + Send + 'static) -> io::Result<Input> {
         let length = file.seek(SeekFrom::End(0))?;
-        let left = Arc::new(AtomicU64::new(u64::MAX));
+        let read_budget = Arc::new(AtomicU64::new(u64::MAX));
         let source = Arc::new(Mutex::new(file));
-        Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_at: 0, read_budget: left })
+        Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_offset: 0, read_budget })
     }
 
     /// Copies the rest of a reader to an anonymous temporary file. Returns `None` if it exceeds `most` bytes.
-    pub(super) fn copy_of(reader: &mut dyn Read, most: u64) -> io::Result<Option<Input>> {
+    pub(super) fn copy_of(reader: &mut dyn Read, max_bytes: u64) -> io::Result<Option<Input>> {
         let mut copy = tempfile::spooled_tempfile(MAX_BYTES_IN_MEMORY);
-        let count = io::copy(&mut reader.take(most + 1), &mut copy)?;
-        if count > most { Ok(None) } else { Input::new(copy).map(Some) }
+        let count = io::copy(&mut reader.take(max_bytes + 1), &mut copy)?;
+        if count > max_bytes { Ok(None) } else { Input::new(copy).map(Some) }
     }
 
     /// Returns a reader for a subrange of these bytes.
     pub(super) fn slice(&self, start: u64, length: u64) -> Input {
         let length = length.min(self.length.saturating_sub(start));
-        let left = Arc::new(AtomicU64::new(u64::MAX));
+        let read_budget = Arc::new(AtomicU64::new(u64::MAX));
         let source = self.source.clone();
         let start = self.start + start;
-        Input { source, start, length, position: 0, block: Vec::new(), block_at: 0, read_budget: left }
+        Input { source, start, length, position: 0, block: Vec::new(), block_offset: 0, read_budget }
     }
 
     /// Returns the first `count` bytes, or fewer if the input is shorter.
@@ -74,66 +74,68 @@ impl Input {
     /// prevent this, the zip64 record that holds the count is masked in students' archives, which limits them to 65,535
     /// entries.
     pub(super) fn unzip(self, whole_class: bool) -> zip::result::ZipResult<zip::ZipArchive<Input>> {
-        let left = self.read_budget.clone();
-        left.store(if whole_class { u64::MAX } else { MAX_BYTES_TO_OPEN }, Ordering::Relaxed);
+        let read_budget = self.read_budget.clone();
+        read_budget.store(if whole_class { u64::MAX } else { MAX_BYTES_TO_OPEN }, Ordering::Relaxed);
         let archive = zip::ZipArchive::new(self);
-        left.store(u64::MAX, Ordering::Relaxed);
+        read_budget.store(u64::MAX, Ordering::Relaxed);
         archive
     }
 
     /// Loads the block that contains the current position.
     fn fetch(&mut self) -> io::Result<()> {
-        let at = self.position / BLOCK_BYTES * BLOCK_BYTES;
-        if at == self.block_at && !self.block.is_empty() {
+        let offset = self.position / BLOCK_BYTES * BLOCK_BYTES;
+        if offset == self.block_offset && !self.block.is_empty() {
             return Ok(());
         }
-        let count = BLOCK_BYTES.min(self.length - at);
-        let left = self.read_budget.load(Ordering::Relaxed);
-        if left < count {
+        let count = BLOCK_BYTES.min(self.length - offset);
+        let budget = self.read_budget.load(Ordering::Relaxed);
+        if budget < count {
             return Err(io::Error::other("its list of files cannot be found"));
         }
-        if left != u64::MAX {
-            self.read_budget.store(left - count, Ordering::Relaxed);
+        if budget != u64::MAX {
+            self.read_budget.store(budget - count, Ordering::Relaxed);
         }
         self.block.clear();
         // A poisoned lock is harmless, because every reader first seeks to its own position.
         let mut source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
-        source.seek(SeekFrom::Start(self.start + at))?;
+        source.seek(SeekFrom::Start(self.start + offset))?;
         (&mut *source).take(count).read_to_end(&mut self.block)?;
-        self.block_at = at;
+        self.block_offset = offset;
         Ok(())
     }
 }
 
 impl Read for Input {
     /// Fills `into` with as many bytes as are available.
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let mut done = 0;
-        while done < into.len() && self.position < self.length {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut filled = 0;
+        while filled < buffer.len() && self.position < self.length {
             self.fetch()?;
-            let rest = self.block.get((self.position - self.block_at) as usize..).unwrap_or_default();
+            let rest = self.block.get((self.position - self.block_offset) as usize..).unwrap_or_default();
             // The file was truncated while it was being read.
             if rest.is_empty() {
                 break;
             }
-            let count = rest.len().min(into.len() - done);
-            into[done..done + count].copy_from_slice(&rest[..count]);
-            done += count;
+            let count = rest.len().min(buffer.len() - filled);
+            buffer[filled..filled + count].copy_from_slice(&rest[..count]);
+            filled += count;
             self.position += count as u64;
         }
-        if self.read_budget.load(Ordering::Relaxed) != u64::MAX && into[..done].starts_with(ZIP64_SIGNATURE) {
-            into[..ZIP64_SIGNATURE.len()].fill(0);
+        if self.read_budget.load(Ordering::Relaxed) != u64::MAX
+            && buffer[..filled].starts_with(ZIP64_SIGNATURE)
+        {
+            buffer[..ZIP64_SIGNATURE.len()].fill(0);
         }
-        Ok(done)
+        Ok(filled)
     }
 }
 
 impl Seek for Input {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        let position = match to {
+    fn seek(&mut self, target: SeekFrom) -> io::Result<u64> {
+        let position = match target {
             SeekFrom::Start(position) => Some(position),
-            SeekFrom::End(by) => self.length.checked_add_signed(by),
-            SeekFrom::Current(by) => self.position.checked_add_signed(by),
+            SeekFrom::End(offset) => self.length.checked_add_signed(offset),
+            SeekFrom::Current(offset) => self.position.checked_add_signed(offset),
         };
         self.position = position.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
         Ok(self.position)

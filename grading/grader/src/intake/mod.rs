@@ -93,8 +93,8 @@ pub enum TimeSource {
 }
 
 impl std::fmt::Display for TimeSource {
-    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        to.write_str(match self {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
             TimeSource::Platform => "platform's time",
             TimeSource::List => "list of times",
             TimeSource::Commit => "commit date",
@@ -104,7 +104,7 @@ impl std::fmt::Display for TimeSource {
 
 /// When a version of a student's work was handed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Submitted {
+pub struct SubmissionTime {
     /// The time.
     pub time: Timestamp,
     /// Where it comes from.
@@ -163,7 +163,7 @@ impl Platform {
 struct Piece {
     /// The path in the submission; empty if the folder or archive is the whole submission.
     name: String,
-    place: Location,
+    location: Location,
 }
 
 /// The location of a piece.
@@ -213,7 +213,7 @@ impl Submission {
             platform_name: file.clone(),
             pieces: vec![Piece {
                 name: if path.is_dir() { String::new() } else { file.clone() },
-                place: Location::Disk(path.to_owned()),
+                location: Location::Disk(path.to_owned()),
             }],
         }
     }
@@ -225,8 +225,8 @@ impl Submission {
     }
 
     /// Returns when this was handed in, if that is known.
-    pub fn submitted(&self) -> Option<Submitted> {
-        Some(Submitted { time: self.submitted_at?, source: self.time_source, commit: None })
+    pub fn submitted(&self) -> Option<SubmissionTime> {
+        Some(SubmissionTime { time: self.submitted_at?, source: self.time_source, commit: None })
     }
 
     /// Replaces the time.
@@ -239,39 +239,39 @@ impl Submission {
     ///
     /// Returns whether the submission has such a timestamp.
     pub fn set_zone(&mut self, zone: &TimeZone) -> bool {
-        let tells_no_zone = matches!(self.platform, Platform::Blackboard | Platform::Brightspace);
-        if let (true, Some(time)) = (tells_no_zone, self.submitted_at) {
+        let has_local_times = matches!(self.platform, Platform::Blackboard | Platform::Brightspace);
+        if let (true, Some(time)) = (has_local_times, self.submitted_at) {
             let local = time.to_zoned_datetime(TimeZone::system()).datetime();
             self.submitted_at = local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
         }
-        tells_no_zone && self.submitted_at.is_some()
+        has_local_times && self.submitted_at.is_some()
     }
 }
 
 /// Extracts the student files from a submission.
-pub fn extract(submission: &Submission, list: &StudentFiles) -> ExtractedFiles {
-    let mut seen = unpack::collector(list);
+pub fn extract(submission: &Submission, student_files: &StudentFiles) -> ExtractedFiles {
+    let mut collector = unpack::collector(student_files);
     let mut committed = None;
-    let has_order = submission.number > 0;
+    let is_ordered = submission.number > 0;
     for (number, piece) in submission.pieces.iter().enumerate() {
-        seen.piece_number = if has_order { number } else { 0 };
-        if let (Location::Disk(path), true) = (&piece.place, submission.platform.uses_commits()) {
-            committed = repository::collect(path, list, &mut seen.notes);
+        collector.piece_number = if is_ordered { number } else { 0 };
+        if let (Location::Disk(path), true) = (&piece.location, submission.platform.uses_commits()) {
+            committed = repository::collect(path, student_files, &mut collector.notes);
         }
-        unpack::read_piece(&mut seen, piece);
+        unpack::read_piece(&mut collector, piece);
     }
-    let Some(committed) = committed else { return choose::choose(seen, list) };
-    let checkout = choose::choose(seen, list);
-    let mut taken = choose::choose(committed, list);
-    let differs = |path: &&String| checkout.files.get(*path) != taken.files.get(*path);
-    let all: BTreeSet<&String> = checkout.files.keys().chain(taken.files.keys()).collect();
-    let other: Vec<&str> = all.into_iter().filter(differs).map(String::as_str).collect();
+    let Some(committed) = committed else { return choose::choose(collector, student_files) };
+    let checkout = choose::choose(collector, student_files);
+    let mut extracted = choose::choose(committed, student_files);
+    let differs = |path: &&String| checkout.files.get(*path) != extracted.files.get(*path);
+    let paths: BTreeSet<&String> = checkout.files.keys().chain(extracted.files.keys()).collect();
+    let other: Vec<&str> = paths.into_iter().filter(differs).map(String::as_str).collect();
     // A bare repository has no checkout that could differ.
     if !checkout.files.is_empty() && !other.is_empty() {
-        taken.notes.push(format!(
+        extracted.notes.push(format!(
             "Only the last commit is graded. These files have uncommitted changes: {}.",
             other.join(", ")
         ));
     }
-    taken
+    extracted
 }

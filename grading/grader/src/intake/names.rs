@@ -23,12 +23,13 @@ pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
     let name = if name.ends_with(".rs.txt") { &name[..name.len() - 4] } else { &name };
     let Some(stem) = name.strip_suffix(".rs") else { return name.to_owned() };
-    let numbered = |stem: &str, open: &str, close: &str| {
+    let strip_number = |stem: &str, open: &str, close: &str| {
         let (rest, number) = stem.strip_suffix(close)?.rsplit_once(open)?;
         is_number(number).then(|| rest.to_owned())
     };
-    let stem =
-        numbered(stem, " (", ")").or_else(|| numbered(stem, "-", "")).unwrap_or_else(|| stem.to_owned());
+    let stem = strip_number(stem, " (", ")")
+        .or_else(|| strip_number(stem, "-", ""))
+        .unwrap_or_else(|| stem.to_owned());
     format!("{stem}.rs")
 }
 
@@ -36,43 +37,43 @@ pub(super) fn canonical_name(name: &str) -> String {
 /// here, because nothing is written to the path.
 pub(super) fn split_path(path: &str) -> (Vec<String>, bool) {
     let path = path.replace('\\', "/");
-    let mut leads_out = path.starts_with('/');
-    let mut way = Vec::new();
+    let mut is_outside = path.starts_with('/');
+    let mut components = Vec::new();
     for part in path.split('/') {
         match part {
             "" | "." => {}
-            ".." => leads_out = true,
-            drive if way.is_empty() && drive.len() == 2 && drive.ends_with(':') => leads_out = true,
-            part => way.push(part.to_owned()),
+            ".." => is_outside = true,
+            drive if components.is_empty() && drive.len() == 2 && drive.ends_with(':') => is_outside = true,
+            part => components.push(part.to_owned()),
         }
     }
-    (way, leads_out)
+    (components, is_outside)
 }
 
 /// Returns the path of an entry inside the archive or folder at `path`.
-pub(super) fn join_path(path: &str, inside: &str) -> String {
-    match (path.is_empty(), split_path(inside).1) {
-        (true, _) => inside.to_owned(),
-        (false, false) => format!("{path}/{inside}"),
+pub(super) fn join_path(path: &str, entry: &str) -> String {
+    match (path.is_empty(), split_path(entry).1) {
+        (true, _) => entry.to_owned(),
+        (false, false) => format!("{path}/{entry}"),
         // Leading `..` components are the only sign that a path points outside.
-        (false, true) => format!("{path}/../{inside}"),
+        (false, true) => format!("{path}/../{entry}"),
     }
 }
 
 /// Formats a name chosen by a student for use in a message.
 pub(super) fn display_name(name: &str) -> String {
     const MAX_SHOWN_CHARS: usize = 100;
-    let plain = |letter: char| {
+    let sanitize_char = |ch: char| {
         // Bidirectional control characters can disguise one name as another.
-        let turns =
-            matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if letter.is_control() || turns || letter == '`' { '\u{fffd}' } else { letter }
+        let is_bidi_control =
+            matches!(ch, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if ch.is_control() || is_bidi_control || ch == '`' { '\u{fffd}' } else { ch }
     };
-    let mut shown: String = name.chars().take(MAX_SHOWN_CHARS).map(plain).collect();
+    let mut truncated: String = name.chars().take(MAX_SHOWN_CHARS).map(sanitize_char).collect();
     if name.chars().count() > MAX_SHOWN_CHARS {
-        shown.push('…');
+        truncated.push('…');
     }
-    format!("`{shown}`")
+    format!("`{truncated}`")
 }
 
 /// Lists the first few names, followed by a count of the rest.
@@ -95,8 +96,8 @@ impl Ids {
             words.iter().map(|word| to_id(word)).filter(|word| !word.is_empty()).collect();
         let first = words.first().cloned().unwrap_or_else(|| "student".to_owned());
         let numbered = (2..).map(|number| format!("{first}-{number}"));
-        let mut free = words.into_iter().chain(numbered).filter(|id| !self.used.contains(id));
-        let id = free.next().unwrap_or(first);
+        let mut unused = words.into_iter().chain(numbered).filter(|id| !self.used.contains(id));
+        let id = unused.next().unwrap_or(first);
         self.used.insert(id.clone());
         id
     }
@@ -112,15 +113,15 @@ pub(super) fn with_suffix(id: &str, end: &str) -> String {
 pub(crate) fn to_id(word: &str) -> String {
     let word = word.split_once('@').map_or(word, |(login, _)| login);
     let mut id = String::new();
-    for letter in deunicode::deunicode(word).to_lowercase().chars() {
-        match letter {
-            'a'..='z' | '0'..='9' | '_' => id.push(letter),
+    for ch in deunicode::deunicode(word).to_lowercase().chars() {
+        match ch {
+            'a'..='z' | '0'..='9' | '_' => id.push(ch),
             _ if id.ends_with('-') => {}
             _ => id.push('-'),
         }
     }
     let mut id: String = id.trim_matches(['-', '_']).chars().take(MAX_ID_CHARS).collect();
     id.truncate(id.trim_end_matches(['-', '_']).len());
-    let stem = id.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    let stem = id.trim_end_matches(|ch: char| ch.is_ascii_digit());
     if RESERVED.contains(&stem) && id.len() < 5 { format!("s-{id}") } else { id }
 }

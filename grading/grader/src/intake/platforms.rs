@@ -14,8 +14,8 @@ pub(super) struct ParsedName {
     pub(super) platform: Platform,
     /// A key shared by all files from the same student.
     pub(super) key: String,
-    pub(super) who: Identity,
-    pub(super) handed_in: Option<Timestamp>,
+    pub(super) submitter: Identity,
+    pub(super) submitted_at: Option<Timestamp>,
     pub(super) late: bool,
     /// The platform's number for the file, if any. Later files have higher numbers.
     pub(super) number: u64,
@@ -40,21 +40,20 @@ pub(super) struct ParsedName {
 /// another student's number. If several patterns match, the one that leaves the longest file name wins.
 pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
     let canvas = || canvas(name);
-    let as_canvas_writes = |named: &ParsedName| {
+    let is_canvas_name = |parsed: &ParsedName| {
         // Canvas reduces a person's name to lower-case letters, digits and `_`.
-        let person = &named.who.identifiers[0];
-        person.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
-            && *person == person.to_lowercase()
+        let person = &parsed.submitter.identifiers[0];
+        person.chars().all(|ch| ch.is_alphanumeric() || ch == '_') && *person == person.to_lowercase()
     };
-    let all = [
-        canvas().filter(as_canvas_writes),
+    let interpretations = [
+        canvas().filter(is_canvas_name),
         brightspace(name),
         blackboard(name),
         moodle(name),
         canvas_anonymous(name),
     ];
-    let known = all.into_iter().flatten().max_by_key(|named| named.file.len());
-    known.or_else(|| autolab(name, is_folder)).or_else(canvas).unwrap_or_else(|| {
+    let best = interpretations.into_iter().flatten().max_by_key(|parsed| parsed.file.len());
+    best.or_else(|| autolab(name, is_folder)).or_else(canvas).unwrap_or_else(|| {
         let word = names::strip_archive_extension(name);
         let word = if is_folder { word.strip_suffix(".git").unwrap_or(word) } else { word };
         let file = if is_folder { "" } else { name };
@@ -70,12 +69,12 @@ impl ParsedName {
 }
 
 fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> ParsedName {
-    let who = Identity { identifiers: words.iter().map(|word| word.trim().to_owned()).collect() };
+    let identity = Identity { identifiers: words.iter().map(|word| word.trim().to_owned()).collect() };
     ParsedName {
         platform,
         key: normalize(key),
-        who,
-        handed_in: None,
+        submitter: identity,
+        submitted_at: None,
         late: false,
         number: 0,
         may_be_forged: false,
@@ -120,10 +119,10 @@ fn blackboard(name: &str) -> Option<ParsedName> {
     let (person, rest) = name.split_once("_attempt_")?;
     let (_, login) = person.rsplit_once('_')?;
     let (time, file) = rest.split_at_checked("2026-10-01-23-59-00".len())?;
-    let handed_in = local_timestamp(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
+    let submitted_at = local_timestamp(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
     // A login can also contain `_`, so the class list lookup considers the text before the last `_` as well.
     let file = file.trim_start_matches('_');
-    Some(ParsedName { handed_in, ..parsed_name(Platform::Blackboard, login, &[login, person], file) })
+    Some(ParsedName { submitted_at, ..parsed_name(Platform::Blackboard, login, &[login, person], file) })
 }
 
 fn brightspace(name: &str) -> Option<ParsedName> {
@@ -131,9 +130,10 @@ fn brightspace(name: &str) -> Option<ParsedName> {
     let numbers = parts.next()?;
     let person = parts.next()?;
     let time = parts.next()?;
-    let (number, _) = numbers.split_once('-').filter(|(one, two)| is_number(one) && is_number(two))?;
+    let (number, _) =
+        numbers.split_once('-').filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
     // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the time remains unknown.
-    let handed_in = || {
+    let submitted_at = || {
         let (day, half) = time.trim().rsplit_once(' ')?;
         let (day, clock) = day.rsplit_once(' ')?;
         let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
@@ -141,32 +141,32 @@ fn brightspace(name: &str) -> Option<ParsedName> {
             DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {half}")).ok()?,
         )
     };
-    let named =
+    let parsed =
         parsed_name(Platform::Brightspace, number, &[person, number], parts.next().unwrap_or_default());
-    Some(ParsedName { handed_in: handed_in(), ..named })
+    Some(ParsedName { submitted_at: submitted_at(), ..parsed })
 }
 
 fn canvas(name: &str) -> Option<ParsedName> {
     let parts: Vec<&str> = name.split('_').collect();
-    let mut places = (1..parts.len().saturating_sub(2)).filter(|at| {
-        let person = parts[*at];
-        let file = parts[at + 1];
+    let mut positions = (1..parts.len().saturating_sub(2)).filter(|index| {
+        let person = parts[*index];
+        let file = parts[index + 1];
         is_number(person) && is_number(file) && file.len() > 2
     });
-    let at = places.next()?;
+    let index = positions.next()?;
     // A second match means that either the file name or the person's name resembles Canvas's pattern.
-    let may_be_forged = places.next().is_some();
-    let late = parts[at - 1] == "LATE" && at > 1;
-    let person = parts[..at - usize::from(late)].join("_");
-    let file = parts[at + 2..].join("_");
+    let may_be_forged = positions.next().is_some();
+    let late = parts[index - 1] == "LATE" && index > 1;
+    let person = parts[..index - usize::from(late)].join("_");
+    let file = parts[index + 2..].join("_");
     // Canvas always pairs a number with the same name, so a different name indicates a forgery.
-    let key = format!("{person}_{}", parts[at]);
-    let number = parts[at + 1].parse().unwrap_or(0);
+    let key = format!("{person}_{}", parts[index]);
+    let number = parts[index + 1].parse().unwrap_or(0);
     Some(ParsedName {
         late,
         number,
         may_be_forged,
-        ..parsed_name(Platform::Canvas, &key, &[&person, parts[at]], &file)
+        ..parsed_name(Platform::Canvas, &key, &[&person, parts[index]], &file)
     })
 }
 
@@ -175,9 +175,9 @@ fn canvas(name: &str) -> Option<ParsedName> {
 pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
     match platform {
         Platform::Canvas => {
-            let named = canvas(name)?;
-            let own = name.strip_suffix(&named.file)?;
-            Some(format!("{own}grades.html"))
+            let parsed = canvas(name)?;
+            let prefix = name.strip_suffix(&parsed.file)?;
+            Some(format!("{prefix}grades.html"))
         }
         Platform::Moodle => {
             let (person, _) = name.split_once("_assignsubmission_")?;
@@ -206,31 +206,39 @@ fn canvas_anonymous(name: &str) -> Option<ParsedName> {
 /// `alice_lab2` and `bob_lab2`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Affixes {
-    before: String,
-    after: String,
+    prefix: String,
+    suffix: String,
 }
 
 impl Affixes {
     pub(super) fn from_names(names: &[&str]) -> Affixes {
         const SEPARATORS: [char; 3] = ['-', '_', ' '];
-        let longest = |pieces: BTreeSet<&str>, has: fn(&str, &str) -> bool| {
-            let shared =
-                |piece: &&str| names.iter().filter(|name| has(name, piece)).count() * 5 >= names.len() * 4;
+        let longest = |pieces: BTreeSet<&str>, has_affix: fn(&str, &str) -> bool| {
+            let shared = |piece: &&str| {
+                names.iter().filter(|name| has_affix(name, piece)).count() * 5 >= names.len() * 4
+            };
             pieces.into_iter().filter(shared).max_by_key(|piece| piece.len()).unwrap_or_default().to_owned()
         };
-        let begin = |name: &&'_ str| name.match_indices(SEPARATORS).map(|(at, _)| at).collect::<Vec<_>>();
-        let before = names.iter().flat_map(|name| begin(name).into_iter().map(|at| &name[..=at])).collect();
-        let after = names.iter().flat_map(|name| begin(name).into_iter().map(|at| &name[at..])).collect();
+        let separator_offsets =
+            |name: &&'_ str| name.match_indices(SEPARATORS).map(|(index, _)| index).collect::<Vec<_>>();
+        let before = names
+            .iter()
+            .flat_map(|name| separator_offsets(name).into_iter().map(|index| &name[..=index]))
+            .collect();
+        let after = names
+            .iter()
+            .flat_map(|name| separator_offsets(name).into_iter().map(|index| &name[index..]))
+            .collect();
         Affixes {
-            before: longest(before, |name, piece| name.starts_with(piece)),
-            after: longest(after, |name, piece| name.ends_with(piece)),
+            prefix: longest(before, |name, piece| name.starts_with(piece)),
+            suffix: longest(after, |name, piece| name.ends_with(piece)),
         }
     }
 
     /// Returns the name without the common prefix and suffix; `None` if it has neither.
     pub(super) fn strip<'a>(&self, name: &'a str) -> Option<&'a str> {
-        let rest = name.strip_prefix(self.before.as_str()).unwrap_or(name);
-        let rest = rest.strip_suffix(self.after.as_str()).unwrap_or(rest);
+        let rest = name.strip_prefix(self.prefix.as_str()).unwrap_or(name);
+        let rest = rest.strip_suffix(self.suffix.as_str()).unwrap_or(rest);
         (!rest.is_empty() && rest != name).then_some(rest)
     }
 }

@@ -9,7 +9,7 @@
 
 use super::collect::{Anomaly, Collector, Handling};
 use super::folder::{Folder, Kind};
-use super::{Submitted, TimeSource};
+use super::{SubmissionTime, TimeSource};
 use jiff::Timestamp;
 use labs::student_files::StudentFiles;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -42,14 +42,20 @@ pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
 
 /// Collects the files of the last commit. Returns `None` if this is not a repository or no commit can be read. In the
 /// latter case it adds a note, and the files in the folder are used instead.
-pub(super) fn collect(path: &Path, list: &StudentFiles, notes: &mut Vec<String>) -> Option<Collector> {
+pub(super) fn collect(
+    path: &Path,
+    student_files: &StudentFiles,
+    notes: &mut Vec<String>,
+) -> Option<Collector> {
     let history = git_dir(path)?;
-    let mut seen = super::unpack::collector(list);
-    match Repository::open(&history).and_then(|repository| repository.read(&repository.commit, &mut seen)) {
-        Ok(()) => Some(seen),
-        Err(why) => {
+    let mut collector = super::unpack::collector(student_files);
+    match Repository::open(&history)
+        .and_then(|repository| repository.read(&repository.commit, &mut collector))
+    {
+        Ok(()) => Some(collector),
+        Err(error) => {
             notes.push(format!(
-                "No commit could be read because {why}. The files in the folder were used instead."
+                "No commit could be read because {error}. The files in the folder were used instead."
             ));
             None
         }
@@ -58,13 +64,15 @@ pub(super) fn collect(path: &Path, list: &StudentFiles, notes: &mut Vec<String>)
 
 /// Returns a repository's git directory: `.git`, or the folder itself.
 fn git_dir(path: &Path) -> Option<PathBuf> {
-    let is = |path: &Path, kind| Folder::kind_of(path).is_ok_and(|found| found == kind);
-    let holds = |path: &Path| is(&path.join("HEAD"), Kind::File) && is(&path.join("objects"), Kind::Folder);
-    let inside = path.join(".git");
-    if is(&inside, Kind::Folder) && holds(&inside) {
-        Some(inside)
+    let has_kind = |path: &Path, kind| Folder::kind_of(path).is_ok_and(|actual| actual == kind);
+    let has_git_files = |path: &Path| {
+        has_kind(&path.join("HEAD"), Kind::File) && has_kind(&path.join("objects"), Kind::Folder)
+    };
+    let dot_git = path.join(".git");
+    if has_kind(&dot_git, Kind::Folder) && has_git_files(&dot_git) {
+        Some(dot_git)
     } else {
-        (holds(path) && is(&path.join("refs"), Kind::Folder)).then(|| path.to_owned())
+        (has_git_files(path) && has_kind(&path.join("refs"), Kind::Folder)).then(|| path.to_owned())
     }
 }
 
@@ -75,25 +83,25 @@ impl Repository {
     }
 
     pub(super) fn open(history: &Path) -> Result<Repository, String> {
-        let folder = Folder::open(history).map_err(|why| why.to_string())?;
-        let objects = folder.folder("objects").map_err(|why| why.to_string())?;
+        let folder = Folder::open(history).map_err(|error| error.to_string())?;
+        let objects = folder.folder("objects").map_err(|error| error.to_string())?;
         check_self_contained(&objects)?;
         let commit = head(&folder)?;
-        let ours =
-            tempfile::tempdir().map_err(|why| format!("a temporary folder could not be created: {why}"))?;
+        let scratch = tempfile::tempdir()
+            .map_err(|error| format!("a temporary folder could not be created: {error}"))?;
         let format = if commit.len() == 64 { "sha256" } else { "sha1" };
-        let write = |name: &str, text: &str| std::fs::write(ours.path().join(name), text);
+        let write = |name: &str, text: &str| std::fs::write(scratch.path().join(name), text);
         let settings = format!(
             "[core]\nrepositoryformatversion = 1\nbare = true\n[extensions]\nobjectformat = {format}\n"
         );
-        std::fs::create_dir(ours.path().join("refs"))
+        std::fs::create_dir(scratch.path().join("refs"))
             .and_then(|()| write("HEAD", "ref: refs/heads/none\n"))
             .and_then(|()| write("config", &settings))
             // Without this list, git stops at the first commit whose parent has not been cloned.
             .and_then(|()| write("shallow", &read_text(&folder, "shallow").unwrap_or_default()))
-            .map_err(|why| format!("a temporary folder could not be written to: {why}"))?;
-        let objects = std::path::absolute(history.join("objects")).map_err(|why| why.to_string())?;
-        Ok(Repository { objects, commit, scratch: ours })
+            .map_err(|error| format!("a temporary folder could not be written to: {error}"))?;
+        let objects = std::path::absolute(history.join("objects")).map_err(|error| error.to_string())?;
+        Ok(Repository { objects, commit, scratch })
     }
 
     /// Returns a git command that ignores all configuration except ours.
@@ -116,9 +124,9 @@ impl Repository {
     }
 
     fn start(&self, arguments: &[&str]) -> Result<KillOnDrop, String> {
-        self.git(arguments).spawn().map(|child| KillOnDrop { child }).map_err(|why| match why.kind() {
+        self.git(arguments).spawn().map(|child| KillOnDrop { child }).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
-            _ => format!("git could not be started: {why}"),
+            _ => format!("git could not be started: {error}"),
         })
     }
 
@@ -127,84 +135,87 @@ impl Repository {
     }
 
     /// Returns the last commit and its ancestors, newest first.
-    pub(super) fn commits(&self, first_parent: bool) -> Vec<Submitted> {
+    pub(super) fn commits(&self, first_parent: bool) -> Vec<SubmissionTime> {
         self.list_commits(&["--max-count=10000", "--first-parent"][..1 + usize::from(first_parent)])
     }
 
-    fn list_commits(&self, options: &[&str]) -> Vec<Submitted> {
-        let Ok(mut running) = self.start(&[&["rev-list", "--timestamp"], options, &[&self.commit]].concat())
+    fn list_commits(&self, options: &[&str]) -> Vec<SubmissionTime> {
+        let Ok(mut git) = self.start(&[&["rev-list", "--timestamp"], options, &[&self.commit]].concat())
         else {
             return Vec::new();
         };
         let commit = |line: String| {
             let (seconds, id) = line.split_once(' ')?;
             let time = Timestamp::from_second(seconds.parse().ok()?).ok()?;
-            Some(Submitted { time, source: TimeSource::Commit, commit: Some(parse_commit_id(id).ok()?) })
+            Some(SubmissionTime { time, source: TimeSource::Commit, commit: Some(parse_commit_id(id).ok()?) })
         };
-        BufReader::new(running.output()).lines().map_while(Result::ok).filter_map(commit).collect()
+        BufReader::new(git.output()).lines().map_while(Result::ok).filter_map(commit).collect()
     }
 
     /// Reads the files of a commit.
-    pub(super) fn read(&self, commit: &str, seen: &mut Collector) -> Result<(), String> {
+    pub(super) fn read(&self, commit: &str, collector: &mut Collector) -> Result<(), String> {
         // With `-t`, git also lists folders, so a commit that contains only nested folders still hits the limit.
         let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", commit])?;
         let mut lines = BufReader::new(listing.output());
-        let mut wanted = Vec::new();
-        let mut any = false;
-        while !seen.is_full() {
+        let mut blobs = Vec::new();
+        let mut has_entries = false;
+        while !collector.is_full() {
             let mut line = Vec::new();
             let count = (&mut lines)
                 .take(MAX_GIT_FILE_BYTES)
                 .read_until(0, &mut line)
-                .map_err(|why| why.to_string())?;
+                .map_err(|error| error.to_string())?;
             if count == 0 {
                 break;
             }
-            any = true;
+            has_entries = true;
             let line = String::from_utf8_lossy(&line);
-            let Some((about, path)) = line.trim_end_matches('\0').split_once('\t') else { continue };
-            let about: Vec<&str> = about.split(' ').collect();
-            let [mode, kind, object] = about[..] else { continue };
-            match (mode, kind, seen.classify(path, 0)) {
-                (_, "commit", _) => seen.record_anomaly(Anomaly::Module, path),
-                (_, _, Handling::Nothing) | (_, "tree", _) => {}
-                ("120000", ..) => seen.record_anomaly(Anomaly::Link, path),
-                (_, _, Handling::Source) if wanted.len() < 500 => {
-                    wanted.push((object.to_owned(), path.to_owned()))
+            let Some((fields, path)) = line.trim_end_matches('\0').split_once('\t') else { continue };
+            let fields: Vec<&str> = fields.split(' ').collect();
+            let [mode, kind, object] = fields[..] else { continue };
+            match (mode, kind, collector.classify(path, 0)) {
+                (_, "commit", _) => collector.record_anomaly(Anomaly::Submodule, path),
+                (_, _, Handling::Skip) | (_, "tree", _) => {}
+                ("120000", ..) => collector.record_anomaly(Anomaly::Link, path),
+                (_, _, Handling::Source) if blobs.len() < 500 => {
+                    blobs.push((object.to_owned(), path.to_owned()))
                 }
                 _ => {}
             }
         }
-        if !any {
+        if !has_entries {
             return Err("the last commit is damaged or empty".to_owned());
         }
-        self.read_blobs(&wanted, seen)
+        self.read_blobs(&blobs, collector)
     }
 
     /// Reads the contents of files by their object IDs.
-    fn read_blobs(&self, wanted: &[(String, String)], seen: &mut Collector) -> Result<(), String> {
-        let mut running = self.start(&["cat-file", "--batch"])?;
-        let mut requests = running.child.stdin.take().ok_or("git's standard input is unavailable")?;
-        let mut answers = BufReader::new(running.output());
-        for (object, path) in wanted {
+    fn read_blobs(&self, blobs: &[(String, String)], collector: &mut Collector) -> Result<(), String> {
+        let mut git = self.start(&["cat-file", "--batch"])?;
+        let mut requests = git.child.stdin.take().ok_or("git's standard input is unavailable")?;
+        let mut responses = BufReader::new(git.output());
+        for (object, path) in blobs {
             // Requesting one object at a time avoids a deadlock in which both sides wait for the other to read.
-            writeln!(requests, "{object}").and_then(|()| requests.flush()).map_err(|why| why.to_string())?;
-            let mut head = String::new();
-            (&mut answers).take(200).read_line(&mut head).map_err(|why| why.to_string())?;
-            let Some(size) = head.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse::<u64>().ok())
+            writeln!(requests, "{object}")
+                .and_then(|()| requests.flush())
+                .map_err(|error| error.to_string())?;
+            let mut header = String::new();
+            (&mut responses).take(200).read_line(&mut header).map_err(|error| error.to_string())?;
+            let Some(size) =
+                header.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse::<u64>().ok())
             else {
-                seen.record_damage(path);
+                collector.record_damage(path);
                 continue;
             };
-            let mut contents = (&mut answers).take(size);
-            seen.read(Handling::Source, path, &mut contents, 0);
+            let mut contents = (&mut responses).take(size);
+            collector.read(Handling::Source, path, &mut contents, 0);
             if contents.limit() > 0 {
                 return Err(format!(
                     "a file with the same name as a student file is too large ({size} bytes)"
                 ));
             }
             let mut end = [0];
-            answers.read_exact(&mut end).map_err(|why| why.to_string())?;
+            responses.read_exact(&mut end).map_err(|error| error.to_string())?;
         }
         Ok(())
     }
@@ -234,10 +245,10 @@ impl Drop for KillOnDrop {
 /// Fails if any objects are stored elsewhere (they could belong to another student) or are not regular files (git could
 /// block on them).
 fn check_self_contained(objects: &Folder) -> Result<(), String> {
-    let entries = |folder: &Folder| folder.entries().map_err(|why| why.to_string());
+    let entries = |folder: &Folder| folder.entries().map_err(|error| error.to_string());
     for (name, kind) in entries(objects)? {
         let inner = if kind == Kind::Folder {
-            entries(&objects.folder(&name).map_err(|why| why.to_string())?)?
+            entries(&objects.folder(&name).map_err(|error| error.to_string())?)?
         } else {
             vec![]
         };
@@ -275,17 +286,18 @@ fn head(history: &Folder) -> Result<String, String> {
 
 /// Looks up a branch's commit in `packed-refs`.
 fn resolve_packed_ref(history: &Folder, branch: &str) -> Result<String, String> {
-    let list = read_text(history, "packed-refs").unwrap_or_default();
-    let line = list.lines().find_map(|line| line.split_once(' ').filter(|(_, name)| *name == branch.trim()));
+    let packed_refs = read_text(history, "packed-refs").unwrap_or_default();
+    let line =
+        packed_refs.lines().find_map(|line| line.split_once(' ').filter(|(_, name)| *name == branch.trim()));
     line.map_or_else(|| Err("it contains no commits yet".to_owned()), |(name, _)| parse_commit_id(name))
 }
 
 fn read_text(folder: &Folder, name: &str) -> Result<String, String> {
     let mut text = String::new();
-    let file = folder.file(name).map_err(|why| format!("{name} cannot be read: {why}"))?;
+    let file = folder.file(name).map_err(|error| format!("{name} cannot be read: {error}"))?;
     file.take(MAX_GIT_FILE_BYTES)
         .read_to_string(&mut text)
-        .map_err(|why| format!("{name} cannot be read: {why}"))?;
+        .map_err(|error| format!("{name} cannot be read: {error}"))?;
     Ok(text)
 }
 

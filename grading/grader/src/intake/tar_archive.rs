@@ -12,22 +12,24 @@ use tar::{Archive, Entry, EntryType, PaxExtensions};
 const MAX_RECORD_BYTES: u64 = 64 * 1024;
 
 /// Reads the archive at `path`. `inside` is the number of enclosing archives.
-pub(super) fn read_archive(seen: &mut Collector, path: &str, reader: &mut dyn Read, inside: usize) {
-    let mut metered = seen.metered(reader);
+pub(super) fn read_archive(collector: &mut Collector, path: &str, reader: &mut dyn Read, depth: usize) {
+    let mut metered = collector.metered(reader);
     let result = for_each_entry(&mut metered, &mut |name, kind, entry| {
         let path = names::join_path(path, name);
-        match (seen.classify(&path, inside + 1), kind) {
-            (Handling::Nothing, _) => {}
-            (want, EntryType::Regular | EntryType::Continuous) => seen.read(want, &path, entry, inside + 1),
-            (_, EntryType::Link | EntryType::Symlink) => seen.record_anomaly(Anomaly::Link, &path),
+        match (collector.classify(&path, depth + 1), kind) {
+            (Handling::Skip, _) => {}
+            (handling, EntryType::Regular | EntryType::Continuous) => {
+                collector.read(handling, &path, entry, depth + 1)
+            }
+            (_, EntryType::Link | EntryType::Symlink) => collector.record_anomaly(Anomaly::Link, &path),
             (_, EntryType::Directory) => {}
-            _ => seen.record_anomaly(Anomaly::NoFile, &path),
+            _ => collector.record_anomaly(Anomaly::SpecialFile, &path),
         }
-        !seen.is_full()
+        !collector.is_full()
     });
-    let left = metered.left;
-    if let (false, Err(why)) = (seen.track_unpacked(left, path), result) {
-        seen.record_io_error(path, &why);
+    let remaining = metered.remaining;
+    if let (false, Err(error)) = (collector.track_unpacked(remaining, path), result) {
+        collector.record_io_error(path, &error);
     }
 }
 
@@ -49,7 +51,8 @@ pub(super) fn for_each_entry(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io
             }
             EntryType::XHeader => {
                 let record = read_record(&mut entry)?;
-                let path = PaxExtensions::new(&record).flatten().find(|one| one.key_bytes() == b"path");
+                let path =
+                    PaxExtensions::new(&record).flatten().find(|extension| extension.key_bytes() == b"path");
                 long_name = path.map(|path| path.value_bytes().to_owned()).or(long_name);
             }
             EntryType::XGlobalHeader | EntryType::GNULongLink => {}

@@ -9,14 +9,14 @@ use labs::student_files::StudentFiles;
 use std::io::{self, Cursor, Read};
 
 /// Returns an empty collector that unpacks all supported archive formats.
-pub(super) fn collector(list: &StudentFiles) -> Collector {
-    Collector::new(list, read_file)
+pub(super) fn collector(student_files: &StudentFiles) -> Collector {
+    Collector::new(student_files, read_file)
 }
 
 /// Reads one piece of the submission.
 pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
     let name = &piece.name;
-    match &piece.place {
+    match &piece.location {
         Location::Disk(path) => folder::read_piece(collector, path, name),
         Location::Zipped(archive, index) => {
             zip_archive::read_entry(collector, &mut (**archive).clone(), *index, name, 0);
@@ -26,25 +26,25 @@ pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
 }
 
 /// Reads a file that may be an archive. `inside` is the number of enclosing archives.
-fn read_file(collector: &mut Collector, path: &str, input: Input, inside: usize) {
+fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) {
     if archives::is_document(path) {
         return;
     }
     let prefix = match input.read_prefix(HEADER_BYTES) {
         Ok(prefix) => prefix,
-        Err(why) => return collector.record_io_error(path, &why),
+        Err(error) => return collector.record_io_error(path, &error),
     };
     match archives::detect_format(&prefix) {
-        Some(ArchiveFormat::Zip) => zip_archive::read_archive(collector, path, input, inside),
-        Some(ArchiveFormat::Tar) => tar_archive::read_archive(collector, path, &mut { input }, inside),
-        Some(ArchiveFormat::Gzip) => read_gzip(collector, path, input, inside),
-        Some(ArchiveFormat::Unsupported(what)) => collector
-            .reject(path, &format!("is {what}, which is not supported. Submit it again as a zip archive.")),
-        None => match collector.classify(path, inside) {
-            want @ (Handling::Source | Handling::History) => {
-                collector.read(want, path, &mut { input }, inside)
+        Some(ArchiveFormat::Zip) => zip_archive::read_archive(collector, path, input, depth),
+        Some(ArchiveFormat::Tar) => tar_archive::read_archive(collector, path, &mut { input }, depth),
+        Some(ArchiveFormat::Gzip) => read_gzip(collector, path, input, depth),
+        Some(ArchiveFormat::Unsupported(format)) => collector
+            .reject(path, &format!("is {format}, which is not supported. Submit it again as a zip archive.")),
+        None => match collector.classify(path, depth) {
+            handling @ (Handling::Source | Handling::History) => {
+                collector.read(handling, path, &mut { input }, depth)
             }
-            Handling::Archive | Handling::Nothing
+            Handling::Archive | Handling::Skip
                 if archives::extension_len(path).is_some() || path.is_empty() =>
             {
                 collector.reject(path, "is damaged or not an archive. Submit it again.")
@@ -55,15 +55,15 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, inside: usize)
 }
 
 /// Reads gzip-compressed data as a stream.
-fn read_gzip(collector: &mut Collector, path: &str, input: Input, inside: usize) {
+fn read_gzip(collector: &mut Collector, path: &str, input: Input, depth: usize) {
     let mut unpacked = MultiGzDecoder::new(io::BufReader::new(input));
     let mut prefix = Vec::new();
-    if let Err(why) = (&mut unpacked).take(HEADER_BYTES as u64).read_to_end(&mut prefix) {
-        return collector.record_io_error(path, &why);
+    if let Err(error) = (&mut unpacked).take(HEADER_BYTES as u64).read_to_end(&mut prefix) {
+        return collector.record_io_error(path, &error);
     }
     match archives::detect_format(&prefix) {
         Some(ArchiveFormat::Tar) => {
-            tar_archive::read_archive(collector, path, &mut Cursor::new(prefix).chain(unpacked), inside);
+            tar_archive::read_archive(collector, path, &mut Cursor::new(prefix).chain(unpacked), depth);
         }
         // Some other compressed file, for example a trace.
         _ if is_single_gzip(path) => {}

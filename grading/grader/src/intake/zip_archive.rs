@@ -7,47 +7,47 @@ use zip::ZipArchive;
 use zip::result::ZipError;
 
 /// Reads the archive at `path`. `inside` is the number of enclosing archives.
-pub(super) fn read_archive(seen: &mut Collector, path: &str, input: Input, inside: usize) {
+pub(super) fn read_archive(collector: &mut Collector, path: &str, input: Input, depth: usize) {
     let mut archive = match input.unzip(false) {
         Ok(archive) => archive,
-        Err(ZipError::Io(why)) => return seen.record_io_error(path, &why),
-        Err(_) => return seen.record_damage(path),
+        Err(ZipError::Io(error)) => return collector.record_io_error(path, &error),
+        Err(_) => return collector.record_damage(path),
     };
     for index in 0..archive.len() {
-        if seen.is_full() {
+        if collector.is_full() {
             break;
         }
         let Some(name) = archive.name_for_index(index) else { continue };
         let name = names::join_path(path, name);
-        read_entry(seen, &mut archive, index, &name, inside + 1);
+        read_entry(collector, &mut archive, index, &name, depth + 1);
     }
 }
 
 /// Reads an entry, if it is needed.
 pub(super) fn read_entry(
-    seen: &mut Collector,
+    collector: &mut Collector,
     archive: &mut ZipArchive<Input>,
     index: usize,
     path: &str,
-    inside: usize,
+    depth: usize,
 ) {
-    let want = seen.classify(path, inside);
-    if want == Handling::Nothing {
+    let handling = collector.classify(path, depth);
+    if handling == Handling::Skip {
         return;
     }
     match archive.by_index(index) {
-        Ok(entry) if entry.is_symlink() => seen.record_anomaly(Anomaly::Link, path),
-        Ok(mut entry) => seen.read(want, path, &mut entry, inside),
+        Ok(entry) if entry.is_symlink() => collector.record_anomaly(Anomaly::Link, path),
+        Ok(mut entry) => collector.read(handling, path, &mut entry, depth),
         Err(ZipError::UnsupportedArchive(ZipError::PASSWORD_REQUIRED)) => {
-            seen.record_read_error(
+            collector.record_read_error(
                 "The archive is encrypted. Submit it again without a password.".to_owned(),
             );
         }
-        Err(ZipError::UnsupportedArchive(_)) => seen.reject(
+        Err(ZipError::UnsupportedArchive(_)) => collector.reject(
             path,
             "uses an unsupported compression method. Submit it again as an ordinary zip archive.",
         ),
-        Err(ZipError::Io(why)) => seen.record_io_error(path, &why),
-        Err(_) => seen.record_damage(path),
+        Err(ZipError::Io(error)) => collector.record_io_error(path, &error),
+        Err(_) => collector.record_damage(path),
     }
 }

@@ -41,8 +41,9 @@ struct Task {
     part: String,
     task: String,
     #[serde(rename = "where")]
-    place: String,
-    breaks: String,
+    location: String,
+    #[serde(rename = "breaks")]
+    risks: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -55,11 +56,14 @@ struct Tasks {
 struct Question {
     test: String,
     seed: u64,
-    before: String,
+    #[serde(rename = "before")]
+    diagram_before: String,
     text: String,
     choices: Vec<Choice>,
-    right: usize,
-    after: String,
+    #[serde(rename = "right")]
+    correct_choice: usize,
+    #[serde(rename = "after")]
+    diagram_after: String,
     lines: Vec<String>,
     source: String,
 }
@@ -67,7 +71,8 @@ struct Question {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Choice {
     text: String,
-    why: String,
+    #[serde(rename = "why")]
+    reason: String,
 }
 
 /// What identifies a question: what it shows, and its text.
@@ -75,7 +80,7 @@ type QuestionKey = (String, String);
 
 impl Question {
     fn key(&self) -> QuestionKey {
-        (self.before.clone(), self.text.clone())
+        (self.diagram_before.clone(), self.text.clone())
     }
 }
 
@@ -95,49 +100,49 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let rows = submitted_rows(&store, &arguments.student, &part)?;
     let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks are validated by a test");
     std::fs::create_dir_all(&arguments.out)
-        .map_err(|why| CliError::usage(format!("cannot create {}: {why}", arguments.out.display())))?;
+        .map_err(|error| CliError::usage(format!("cannot create {}: {error}", arguments.out.display())))?;
     let kit = Kit::discover()?;
     let count = arguments.questions.get();
-    let mut made = QuestionCache::load(&store, &arguments.out, &rows, |row| {
+    let mut cache = QuestionCache::load(&store, &arguments.out, &rows, |row| {
         format!("{count} {}", cache_key(row, &part, &kit.version, arguments.seed))
     });
-    if made.count() > 0 {
-        note!("{} of {} already have questions", made.count(), rows.len());
+    if cache.count() > 0 {
+        note!("{} of {} already have questions", cache.count(), rows.len());
     }
     // Nothing is built if all students already have questions.
-    let mut asker = None;
-    let mut without = 0;
+    let mut generator = None;
+    let mut without_questions = 0;
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
         // A student gets the same questions even if their sheet is generated separately later.
-        let chance = student_seed(id, arguments.seed);
-        let questions = made.get_or_create(number, id, |asked| {
+        let seed = student_seed(id, arguments.seed);
+        let questions = cache.get_or_create(number, id, |used_keys| {
             note!("{} of {}: {id}", number + 1, rows.len());
-            let asker: &QuizGenerator = match &mut asker {
-                Some(asker) => asker,
+            let generator: &QuizGenerator = match &mut generator {
+                Some(generator) => generator,
                 none => none.insert(QuizGenerator::new()?),
             };
-            let place = asker.checkout(&store, row)?;
-            asker.questions(&place, &part, count, chance, asked)
+            let folder = generator.checkout(&store, row)?;
+            generator.questions(&folder, &part, count, seed, used_keys)
         })?;
-        without += usize::from(questions.is_err());
-        let of_part: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
-        let task = of_part.get(chance as usize % of_part.len().max(1)).copied();
+        without_questions += usize::from(questions.is_err());
+        let part_tasks: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
+        let task = part_tasks.get(seed as usize % part_tasks.len().max(1)).copied();
         let uses_released_solution = uses_released_solution(&kit, &store, row, &part)?;
         let code = code_up_to(&kit, &store, row, &part)?;
         let sheet = Sheet { row, part: &part, questions, task, uses_released_solution, code };
         let file = arguments.out.join(format!("{id}.html"));
         std::fs::write(&file, sheet.html())
-            .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
+            .map_err(|error| CliError::failed(format!("cannot write {}: {error}", file.display())))?;
     }
     say!(
         "{} contains sheets for {} students, ready to print or read on screen.",
         arguments.out.display(),
         rows.len()
     );
-    if without > 0 {
+    if without_questions > 0 {
         say!(
-            "{without} of them have no questions. Their sheets explain why and suggest what to ask instead."
+            "{without_questions} of them have no questions. Their sheets explain why and suggest what to ask instead."
         );
     }
     Ok(ExitCode::SUCCESS)
@@ -150,7 +155,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
 pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> Result<Vec<Row>, CliError> {
     let mut rows: Vec<Row> = match students {
         [] => Gradebook::load(store)?.rows,
-        some => some.iter().map(|one| show::rows(store, one)).collect::<Result<Vec<_>, _>>()?.concat(),
+        names => names.iter().map(|name| show::rows(store, name)).collect::<Result<Vec<_>, _>>()?.concat(),
     };
     rows.retain(|row| row.student.parts.contains_key(part));
     if rows.is_empty() {
@@ -165,7 +170,7 @@ pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> 
 /// file that calls the functions of a Raft core.
 fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, CliError> {
     let mut code = store.load_graded_files(&row.student)?;
-    let parts = &kit.list.parts[..=kit.list.position(part).map_err(CliError::usage)?];
+    let parts = &kit.student_files.parts[..=kit.student_files.position(part).map_err(CliError::usage)?];
     code.retain(|path, _| parts.iter().any(|part| part.files.contains(path)));
     if RAFT_PARTS.contains(&part) {
         code.retain(|path, _| path.starts_with(CORE_DIR));
@@ -179,22 +184,22 @@ fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, 
 /// Returns whether every function in the part is identical to the released solution.
 fn uses_released_solution(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<bool, CliError> {
     let Some(result) = row.student.parts.get(part) else { return Ok(false) };
-    let own = store.load_files(&result.files)?;
-    Ok(is_solution(&own, &kit.reference, part))
+    let student_files = store.load_files(&result.files)?;
+    Ok(is_solution(&student_files, &kit.reference, part))
 }
 
-fn is_solution(own: &Files, solution: &Files, part: &str) -> bool {
+fn is_solution(submitted: &Files, solution: &Files, part: &str) -> bool {
     // Whitespace is ignored, because another editor may have changed it.
     let words = |text: &str| text.split_whitespace().collect::<String>();
     let mut bodies = 0;
     let is_same = solution.iter().all(|(path, text)| {
         let text = String::from_utf8_lossy(text);
-        let own = own.get(path).cloned().unwrap_or_default();
-        let own = words(&String::from_utf8_lossy(&own));
+        let submitted = submitted.get(path).cloned().unwrap_or_default();
+        let submitted = words(&String::from_utf8_lossy(&submitted));
         let regions = regions::find(&text).unwrap_or_default();
         regions.iter().filter(|region| region.lab == part).all(|region| {
             bodies += 1;
-            own.contains(&words(region.body(&text)))
+            submitted.contains(&words(region.body(&text)))
         })
     });
     is_same && bodies > 0
@@ -214,8 +219,8 @@ impl QuizGenerator {
     /// Returns an error if the build fails.
     pub(crate) fn new() -> Result<QuizGenerator, CliError> {
         let kit = Kit::discover()?;
-        let own = std::env::current_exe().map_err(|why| CliError::failed(why.to_string()))?;
-        let programs = own.parent().unwrap_or(&kit.root).to_owned();
+        let executable = std::env::current_exe().map_err(|error| CliError::failed(error.to_string()))?;
+        let programs = executable.parent().unwrap_or(&kit.root).to_owned();
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cargo.args(["build", "--quiet", "--bin", "quiz", "--bin", "hunt"]).current_dir(&kit.root);
         cargo.args(programs.ends_with("release").then_some("--release"));
@@ -230,9 +235,9 @@ impl QuizGenerator {
     /// # Errors
     /// Returns an error if the checkout cannot be written.
     pub(crate) fn checkout(&self, store: &Store, row: &Row) -> Result<PathBuf, CliError> {
-        let place = targets::directory(&self.kit.root).join("interview");
-        checkout::write(&self.kit, store, &row.student, &place)?;
-        Ok(place)
+        let folder = targets::directory(&self.kit.root).join("interview");
+        checkout::write(&self.kit, store, &row.student, &folder)?;
+        Ok(folder)
     }
 
     /// Writes the starter, solved up to this part, to the checkout folder.
@@ -242,47 +247,49 @@ impl QuizGenerator {
     pub(crate) fn checkout_solution(&self, part: &str) -> Result<PathBuf, CliError> {
         let handout = Handout { solved: Some(part), ..Handout::default() };
         let files = starter::generate(&self.kit.root, &handout).map_err(CliError::usage)?;
-        let place = targets::directory(&self.kit.root).join("interview");
-        files::mirror(&files, &place).map_err(CliError::failed)?;
-        Ok(place)
+        let folder = targets::directory(&self.kit.root).join("interview");
+        files::mirror(&files, &folder).map_err(CliError::failed)?;
+        Ok(folder)
     }
 
     /// Runs `quiz` or `hunt` on the code in this folder. Programs built from that code run in the sandbox.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
-    pub(crate) fn run(&self, program: &str, arguments: &[&str], place: &Path) -> Result<Output, CliError> {
+    pub(crate) fn run(&self, program: &str, arguments: &[&str], folder: &Path) -> Result<Output, CliError> {
         let path = self.programs.join(program).with_extension(std::env::consts::EXE_EXTENSION);
         let mut command = Command::new(&path);
-        command.args(arguments).current_dir(place).stdin(Stdio::null());
+        command.args(arguments).current_dir(folder).stdin(Stdio::null());
         command.envs(locked::variables(&KitArtifacts::judge_path(&self.kit))?);
-        command.output().map_err(|why| CliError::failed(format!("cannot start {}: {why}", path.display())))
+        command
+            .output()
+            .map_err(|error| CliError::failed(format!("cannot start {}: {error}", path.display())))
     }
 
     /// Returns questions about the submission in this folder, avoiding those already `asked`, or an explanation if
     /// there are none.
     fn questions(
         &self,
-        place: &Path,
+        folder: &Path,
         part: &str,
         count: usize,
         seed: u64,
-        asked: &mut BTreeSet<QuestionKey>,
+        used_keys: &mut BTreeSet<QuestionKey>,
     ) -> Result<Result<Vec<Question>, String>, CliError> {
-        let mut questions = match self.quiz(place, part, 1, count, seed)? {
+        let mut questions = match self.quiz(folder, part, 1, count, seed)? {
             Ok(questions) => questions,
-            Err(why) => return Ok(Err(why)),
+            Err(error) => return Ok(Err(error)),
         };
         for (number, question) in questions.iter_mut().enumerate() {
-            for again in 1..=MAX_TRIES {
-                if !asked.contains(&question.key()) {
+            for attempt in 1..=MAX_TRIES {
+                if !used_keys.contains(&question.key()) {
                     break;
                 }
                 // Try another question of the same kind.
-                let others = self.quiz(place, part, number + 1, 1, seed.wrapping_add(again))?;
+                let others = self.quiz(folder, part, number + 1, 1, seed.wrapping_add(attempt))?;
                 *question = others.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
             }
-            asked.insert(question.key());
+            used_keys.insert(question.key());
         }
         Ok(Ok(questions))
     }
@@ -290,7 +297,7 @@ impl QuizGenerator {
     /// Generates `count` questions starting at `number`. A question's number determines its kind.
     fn quiz(
         &self,
-        place: &Path,
+        folder: &Path,
         part: &str,
         first: usize,
         count: usize,
@@ -300,10 +307,10 @@ impl QuizGenerator {
         let numbers = ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
         let words = [part, "--json", "--reference", &self.kit.root.to_string_lossy()].map(str::to_owned);
         let words: Vec<&str> = words.iter().map(String::as_str).chain(numbers).collect();
-        let output = self.run("quiz", &words, place)?;
-        let said = String::from_utf8_lossy(&output.stdout);
+        let output = self.run("quiz", &words, folder)?;
+        let stdout = String::from_utf8_lossy(&output.stdout);
         let questions: Vec<Question> =
-            said.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+            stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         if !questions.is_empty() {
             return Ok(Ok(questions));
         }
@@ -314,8 +321,8 @@ impl QuizGenerator {
 
 /// Returns the error that a command printed.
 pub(crate) fn error_message(output: &Output) -> Option<String> {
-    let said = String::from_utf8_lossy(&output.stderr);
-    let error = said.lines().rfind(|line| line.starts_with("error: "))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let error = stderr.lines().rfind(|line| line.starts_with("error: "))?;
     Some(error.trim_start_matches("error: ").to_owned())
 }
 
@@ -330,10 +337,10 @@ mod tests {
         let solution = files(
             "// region lab2a: Vote.\nfn vote() {\n    one();\n}\n\n// region lab2b: Append.\nfn append() {\n    two();\n}\n",
         );
-        let own = files("fn vote()\n{ one();\n}\nfn append() { own(); }\n");
-        assert!(is_solution(&own, &solution, "lab2a"));
-        assert!(!is_solution(&own, &solution, "lab2b"));
-        assert!(!is_solution(&own, &solution, "lab2c"), "the solution contains no code for lab2c");
+        let submitted = files("fn vote()\n{ one();\n}\nfn append() { own(); }\n");
+        assert!(is_solution(&submitted, &solution, "lab2a"));
+        assert!(!is_solution(&submitted, &solution, "lab2b"));
+        assert!(!is_solution(&submitted, &solution, "lab2c"), "the solution contains no code for lab2c");
     }
 
     #[test]

@@ -58,22 +58,22 @@ impl Sheet<'_> {
                     body += question_section(number, question);
                 }
             }
-            Err(why) => {
+            Err(error) => {
                 body += html!(
                     "<p>There are noquestions: {}. Ask what the student tried, and what the last failing \
                      testreports.</p>\n",
-                    why
+                    error
                 );
             }
         }
-        if let Some(Task { task, place, breaks, .. }) = self.task {
+        if let Some(Task { task, location, risks, .. }) = self.task {
             body += html!(
                 "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what could break?</p>\n\
                  <details><summary>A good answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n\
                  <div class=\"room\"></div>\n</section>\n",
                 task,
-                place,
-                breaks
+                location,
+                risks
             );
         }
         body += html!(
@@ -90,9 +90,9 @@ impl Sheet<'_> {
     /// questions name are printed on paper.
     fn listings(&self) -> Html {
         let Ok(questions) = &self.questions else { return Html::default() };
-        let choices = questions.iter().flat_map(|one| &one.choices).map(|choice| &choice.text);
-        let places = questions.iter().flat_map(|one| &one.lines).chain(choices);
-        let names: Vec<&str> = places.filter_map(|place| Some(place.rsplit_once(':')?.0)).collect();
+        let choices = questions.iter().flat_map(|question| &question.choices).map(|choice| &choice.text);
+        let locations = questions.iter().flat_map(|question| &question.lines).chain(choices);
+        let names: Vec<&str> = locations.filter_map(|location| Some(location.rsplit_once(':')?.0)).collect();
         let mut html = Html::default();
         for (path, bytes) in &self.code {
             let class =
@@ -108,7 +108,17 @@ impl Sheet<'_> {
 }
 
 fn question_section(number: usize, question: &Question) -> Html {
-    let Question { test, seed, before, text, choices, right, after, lines, source } = question;
+    let Question {
+        test,
+        seed,
+        diagram_before: before,
+        text,
+        choices,
+        correct_choice: right,
+        diagram_after: after,
+        lines,
+        source,
+    } = question;
     // Some questions have no diagram.
     let diagram = |text: &str| if text.is_empty() { Html::default() } else { html!("<pre>{}</pre>\n", text) };
     let mut html =
@@ -119,7 +129,7 @@ fn question_section(number: usize, question: &Question) -> Html {
     html += html!("</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n", right + 1);
     html += diagram(after);
     for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != right + 1) {
-        html += html!("<p>{} {}</p>\n", number, with_code(&choice.why));
+        html += html!("<p>{} {}</p>\n", number, with_code(&choice.reason));
     }
     html += html!("<p>Relevant lines: {}.", lines.join(", "));
     if !source.is_empty() {

@@ -23,9 +23,9 @@ pub(super) struct QuestionCache<'a> {
     store: &'a Store,
     out: &'a Path,
     /// Each student's cache key, and their questions if they already exist.
-    all: Vec<(String, Option<Vec<Question>>)>,
+    entries: Vec<(String, Option<Vec<Question>>)>,
     /// The keys of the questions that have already been used.
-    asked: BTreeSet<QuestionKey>,
+    used_keys: BTreeSet<QuestionKey>,
 }
 
 impl QuestionCache<'_> {
@@ -34,21 +34,21 @@ impl QuestionCache<'_> {
         store: &'a Store,
         out: &'a Path,
         rows: &[Row],
-        of: impl Fn(&Row) -> String,
+        key_of: impl Fn(&Row) -> String,
     ) -> QuestionCache<'a> {
-        let known = |row| {
-            let of = of(row);
-            let questions = load(out, &row.member.id, &of);
-            (of, questions)
+        let load_entry = |row| {
+            let key = key_of(row);
+            let questions = load(out, &row.member.id, &key);
+            (key, questions)
         };
-        let all: Vec<_> = rows.iter().map(known).collect();
-        let asked = all.iter().filter_map(|(_, known)| known.as_ref()).flatten().map(Question::key);
-        QuestionCache { store, out, asked: asked.collect(), all }
+        let entries: Vec<_> = rows.iter().map(load_entry).collect();
+        let used_keys = entries.iter().filter_map(|(_, cached)| cached.as_ref()).flatten().map(Question::key);
+        QuestionCache { store, out, used_keys: used_keys.collect(), entries }
     }
 
     /// Returns the number of students who already have questions.
     pub(super) fn count(&self) -> usize {
-        self.all.iter().filter(|(_, known)| known.is_some()).count()
+        self.entries.iter().filter(|(_, cached)| cached.is_some()).count()
     }
 
     /// Returns the questions for the student in this row. If there are none yet, calls `make`, which returns either new
@@ -60,42 +60,42 @@ impl QuestionCache<'_> {
         &mut self,
         row: usize,
         id: &str,
-        make: impl FnOnce(&mut BTreeSet<QuestionKey>) -> Result<Result<Vec<Question>, String>, CliError>,
+        generate: impl FnOnce(&mut BTreeSet<QuestionKey>) -> Result<Result<Vec<Question>, String>, CliError>,
     ) -> Result<Result<Vec<Question>, String>, CliError> {
-        let (of, known) = &mut self.all[row];
-        if let Some(known) = known.take() {
-            return Ok(Ok(known));
+        let (key, cached) = &mut self.entries[row];
+        if let Some(cached) = cached.take() {
+            return Ok(Ok(cached));
         }
-        let made = make(&mut self.asked)?;
-        if let Ok(questions) = &made {
-            save(self.store, self.out, id, of, questions)?;
+        let result = generate(&mut self.used_keys)?;
+        if let Ok(questions) = &result {
+            save(self.store, self.out, id, key, questions)?;
         }
-        Ok(made)
+        Ok(result)
     }
 }
 
 /// Loads a student's questions, if the cache key matches and the file is unmodified.
-fn load(out: &Path, id: &str, of: &str) -> Option<Vec<Question>> {
+fn load(out: &Path, id: &str, key: &str) -> Option<Vec<Question>> {
     let text = std::fs::read_to_string(file(out, id)).ok()?;
-    let (head, questions) = text.split_once('\n')?;
-    serde_json::from_str(questions).ok().filter(|_| head == checksum(of, questions))
+    let (header, questions) = text.split_once('\n')?;
+    serde_json::from_str(questions).ok().filter(|_| header == checksum(key, questions))
 }
 
 /// Stores a student's questions.
 ///
 /// # Errors
 /// Returns an error if they cannot be written.
-fn save(store: &Store, out: &Path, id: &str, of: &str, questions: &[Question]) -> Result<(), CliError> {
-    let questions = serde_json::to_string(questions).map_err(|why| CliError::failed(why.to_string()))?;
-    let place = out.join(FOLDER);
-    std::fs::create_dir_all(&place)
-        .map_err(|why| CliError::failed(format!("cannot create {}: {why}", place.display())))?;
-    store.write(&file(out, id), format!("{}\n{questions}", checksum(of, &questions)).as_bytes())
+fn save(store: &Store, out: &Path, id: &str, key: &str, questions: &[Question]) -> Result<(), CliError> {
+    let questions = serde_json::to_string(questions).map_err(|error| CliError::failed(error.to_string()))?;
+    let folder = out.join(FOLDER);
+    std::fs::create_dir_all(&folder)
+        .map_err(|error| CliError::failed(format!("cannot create {}: {error}", folder.display())))?;
+    store.write(&file(out, id), format!("{}\n{questions}", checksum(key, &questions)).as_bytes())
 }
 
 /// Returns the checksum that is stored on the first line of a file.
-fn checksum(of: &str, questions: &str) -> String {
-    hash(&Files::from([(of.to_owned(), questions.as_bytes().to_vec())]))
+fn checksum(key: &str, questions: &str) -> String {
+    hash(&Files::from([(key.to_owned(), questions.as_bytes().to_vec())]))
 }
 
 fn file(out: &Path, id: &str) -> PathBuf {
@@ -121,8 +121,8 @@ mod tests {
         let store = Store { path: folder.path().to_owned() };
         save(&store, out, "alice", "lab2b 1", &[question("What next?".to_owned())])
             .expect("the questions can be stored");
-        let kept = load(out, "alice", "lab2b 1").expect("the questions were stored");
-        assert_eq!(kept[0].text, "What next?");
+        let loaded = load(out, "alice", "lab2b 1").expect("the questions were stored");
+        assert_eq!(loaded[0].text, "What next?");
         assert!(load(out, "alice", "lab2b 2").is_none(), "questions for a different submission were loaded");
         assert!(load(out, "bob", "lab2b 1").is_none());
 
@@ -140,33 +140,35 @@ mod tests {
         let ids = ["alice", "bob", "carol"];
         let member = |id: &&str| Member { id: (*id).to_owned(), ..Member::default() };
         let rows = ids.iter().map(|id| Row { member: member(id), ..Row::default() }).collect::<Vec<_>>();
-        let mut made = QuestionCache::load(&store, out, &rows, |row| row.member.id.clone());
-        let mut all = Vec::new();
+        let mut cache = QuestionCache::load(&store, out, &rows, |row| row.member.id.clone());
+        let mut texts = Vec::new();
         let mut new = Vec::new();
         for (row, id) in ids.into_iter().enumerate() {
-            let questions = made.get_or_create(row, id, |asked| {
+            let questions = cache.get_or_create(row, id, |used_keys| {
                 if id == stopped_at {
                     return Err(CliError::failed("the command was interrupted"));
                 }
                 new.push(id);
                 // All students have the same code here, so their questions differ only because used ones are skipped.
                 let mut questions = (0..).map(|number| question(format!("Question {number}")));
-                let one = questions.find(|one| asked.insert(one.key())).expect("the iterator is infinite");
-                Ok(Ok(vec![one]))
+                let question = questions
+                    .find(|candidate| used_keys.insert(candidate.key()))
+                    .expect("the iterator is infinite");
+                Ok(Ok(vec![question]))
             });
             let Ok(Ok(questions)) = questions else { break };
-            all.extend(questions.into_iter().map(|one| one.text));
+            texts.extend(questions.into_iter().map(|question| question.text));
         }
-        (all, new)
+        (texts, new)
     }
 
     #[test]
     fn an_interrupted_command_produces_the_same_questions() {
         let [stopped, fresh] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
         assert_eq!(ask(stopped.path(), "bob").1, ["alice"]);
-        let (all, new) = ask(stopped.path(), "nobody");
+        let (texts, new) = ask(stopped.path(), "nobody");
         assert_eq!(new, ["bob", "carol"], "new questions were created for alice");
-        assert_eq!(all, ask(fresh.path(), "nobody").0);
-        assert_eq!(all, ["Question 0", "Question 1", "Question 2"]);
+        assert_eq!(texts, ask(fresh.path(), "nobody").0);
+        assert_eq!(texts, ["Question 0", "Question 1", "Question 2"]);
     }
 }

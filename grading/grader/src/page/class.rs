@@ -13,10 +13,10 @@ const HISTOGRAM_BINS: usize = 10;
 const MAX_CAUSES: usize = 12;
 
 /// Returns the page.
-pub fn class(book: &Gradebook) -> String {
+pub fn class(gradebook: &Gradebook) -> String {
     // A group's submission is counted only once.
     let mut students: Vec<&Student> =
-        book.rows.iter().map(|row| &row.student).filter(|one| !one.parts.is_empty()).collect();
+        gradebook.rows.iter().map(|row| &row.student).filter(|student| !student.parts.is_empty()).collect();
     students.sort_by_key(|student| &student.id);
     students.dedup_by_key(|student| &student.id);
     let students = &students[..];
@@ -35,23 +35,23 @@ pub fn class(book: &Gradebook) -> String {
 
 /// Returns a histogram of the points for a lab.
 fn histogram(students: &[&Student], lab: &str) -> Html {
-    let all = students.iter().map(|student| student.points(lab)).filter(|points| points.most > 0.0);
+    let all_points = students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
     // Ungraded points must not count as zero.
-    let (points, open): (Vec<_>, Vec<_>) = all.partition(|points| points.open == 0.0);
-    let left_out = match open.len() {
+    let (points, ungraded): (Vec<_>, Vec<_>) = all_points.partition(|points| points.ungraded == 0.0);
+    let ungraded_note = match ungraded.len() {
         0 => Html::default(),
         count => html!("<p class=\"soft\">{} notfully graded yet, and not included here.</p>\n", count),
     };
     if points.is_empty() {
-        return html!("<h2>{}</h2>\n{}\n", lab, left_out);
+        return html!("<h2>{}</h2>\n{}\n", lab, ungraded_note);
     }
-    let most = points.iter().map(|points| points.most).fold(0.0, f64::max);
+    let max = points.iter().map(|points| points.max).fold(0.0, f64::max);
     let mut counts = [0_usize; HISTOGRAM_BINS];
-    for one in &points {
-        let share = one.points / one.most * HISTOGRAM_BINS as f64;
+    for score in &points {
+        let share = score.points / score.max * HISTOGRAM_BINS as f64;
         counts[(share as usize).min(HISTOGRAM_BINS - 1)] += 1;
     }
-    let mut sorted: Vec<f64> = points.iter().map(|one| one.points).collect();
+    let mut sorted: Vec<f64> = points.iter().map(|score| score.points).collect();
     sorted.sort_by(f64::total_cmp);
     let median = sorted.get(sorted.len() / 2).copied().unwrap_or(0.0);
     let mut html = html!(
@@ -59,15 +59,15 @@ fn histogram(students: &[&Student], lab: &str) -> Html {
          aria-label=\"Distribution of points in {0}\">\n",
         lab,
         format_points(median),
-        format_points(most)
+        format_points(max)
     );
-    let highest = counts.iter().copied().max().unwrap_or(1).max(1);
+    let max_count = counts.iter().copied().max().unwrap_or(1).max(1);
     for (column, count) in counts.iter().enumerate() {
-        let from = most * column as f64 / HISTOGRAM_BINS as f64;
-        let height = count * 80 / highest;
+        let from = max * column as f64 / HISTOGRAM_BINS as f64;
+        let height = count * 80 / max_count;
         html += html!("<div>{}<i style=\"height:{}px\"></i>{}+</div>\n", count, height, format_points(from));
     }
-    html!("{}</div>\n{}", html, left_out)
+    html!("{}</div>\n{}", html, ungraded_note)
 }
 
 /// Returns the most common causes of failures, each with an example.
@@ -76,14 +76,14 @@ fn common_failures(students: &[&Student]) -> Html {
     for student in students {
         for result in student.results().filter(|result| result.status == Status::Failed) {
             let Some(cause) = &result.cause else { continue };
-            let (whose, _) = causes.entry(cause).or_insert_with(|| (Vec::new(), result));
-            if whose.last() != Some(&student.id.as_str()) {
-                whose.push(&student.id);
+            let (student_ids, _) = causes.entry(cause).or_insert_with(|| (Vec::new(), result));
+            if student_ids.last() != Some(&student.id.as_str()) {
+                student_ids.push(&student.id);
             }
         }
     }
     let mut causes: Vec<(usize, &TestResult)> =
-        causes.into_values().map(|(whose, first)| (whose.len(), first)).collect();
+        causes.into_values().map(|(student_ids, first)| (student_ids.len(), first)).collect();
     causes.sort_by_key(|(count, first)| (std::cmp::Reverse(*count), &first.test));
     if causes.is_empty() {
         return Html::default();
@@ -113,10 +113,10 @@ fn pass_counts(students: &[&Student]) -> Html {
         class=\"number\">failed</th><th class=\"number\">not graded</th><th></th></tr>\n",
     );
     for (test, counts) in tests {
-        let all = counts.iter().sum::<usize>().max(1) as f64;
+        let total = counts.iter().sum::<usize>().max(1) as f64;
         let classes = ["passed", "failed", "not-graded"];
         let bar = counts.iter().zip(classes).map(|(count, class)| {
-            let percent = format!("{:.1}", *count as f64 / all * 100.0);
+            let percent = format!("{:.1}", *count as f64 / total * 100.0);
             html!("<i class=\"{}\" style=\"width:{}%\"></i>", class, percent)
         });
         let cells = counts.iter().map(|count| html!("<td class=\"number\">{}</td>", count));

@@ -32,14 +32,14 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
         for result in &part.results {
             body += test_row(result, first_problem == Some(&result.test));
         }
-        let seeds = part.terms.seeds;
+        let seeds = part.conditions.seeds;
         body += html!(
             "</table>\n<p class=\"soft\">Each test ran with seeds {} to {}, stopping at the first failure. Kit {}, \
              sandbox {}.</p>\n",
             seeds.first,
             seeds.first + seeds.count - 1,
-            &part.terms.kit,
-            &part.terms.sandbox
+            &part.conditions.kit,
+            &part.conditions.sandbox
         );
     }
     page(&format!("{name}: grades"), body)

@@ -33,7 +33,8 @@ pub struct Adjustment {
     #[serde(deserialize_with = "number")]
     pub points: f64,
     /// The reason, which is shown to the student.
-    pub why: String,
+    #[serde(rename = "why")]
+    pub reason: String,
     /// The date; `None` for undated manual entries.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "date")]
     pub date: Option<String>,
@@ -45,17 +46,19 @@ impl Adjustment {
     /// # Errors
     /// Returns an error if the submission or part is unknown. The message suggests similar names.
     pub fn check(&self, ids: &[String], parts: &[String]) -> Result<(), String> {
-        let known = |what: &str, name: &str, names: &[String]| {
-            if names.iter().any(|one| one == name) {
+        let check_name = |kind: &str, name: &str, names: &[String]| {
+            if names.iter().any(|candidate| candidate == name) {
                 return Ok(());
             }
             match &suggest::nearest(name, names)[..] {
-                [] => Err(format!("unknown {what} `{name}`")),
-                near => Err(format!("unknown {what} `{name}`; did you mean {}?", near.join(" or "))),
+                [] => Err(format!("unknown {kind} `{name}`")),
+                suggestions => {
+                    Err(format!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or ")))
+                }
             }
         };
-        known("submission", &self.id, ids)?;
-        if self.part == total() { Ok(()) } else { known("part", &self.part, parts) }
+        check_name("submission", &self.id, ids)?;
+        if self.part == total() { Ok(()) } else { check_name("part", &self.part, parts) }
     }
 }
 
@@ -69,8 +72,8 @@ enum RawValue {
     Date(toml_edit::Datetime),
 }
 
-fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Ok(match RawValue::deserialize(from)? {
+fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(match RawValue::deserialize(deserializer)? {
         RawValue::Whole(number) => number.to_string(),
         RawValue::Number(number) => number.to_string(),
         RawValue::Text(text) => text.trim().to_owned(),
@@ -79,17 +82,17 @@ fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 }
 
 /// Accepts other spellings of a part, for example `Lab 2B` for lab2b.
-fn part<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    let plain: String = text(from)?.nfkc().filter(|letter| letter.is_alphanumeric()).collect();
+fn part<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let plain: String = text(deserializer)?.nfkc().filter(|ch| ch.is_alphanumeric()).collect();
     Ok(plain.to_lowercase())
 }
 
-fn number<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
-    parse_points(&text(from)?).map_err(D::Error::custom)
+fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    parse_points(&text(deserializer)?).map_err(D::Error::custom)
 }
 
-fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    text(from).map(Some)
+fn date<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    text(deserializer).map(Some)
 }
 
 fn total() -> String {
@@ -111,7 +114,7 @@ pub enum AppendOutcome {
 pub struct Adjustments {
     /// The adjustments, in file order.
     #[serde(default, rename = "adjustment")]
-    pub all: Vec<Adjustment>,
+    pub entries: Vec<Adjustment>,
 }
 
 impl Adjustments {
@@ -124,16 +127,16 @@ impl Adjustments {
         let (text, _) = super::read(&path)?;
         // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
         let text = text.replace('\u{a0}', " ");
-        toml_edit::de::from_str(&text).map_err(|why| {
-            let before = why.span().and_then(|place| text.get(..place.start)).unwrap_or_default();
+        toml_edit::de::from_str(&text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = 1 + before.matches('\n').count();
-            format!("{FILE}, line {line}: {}", why.message().lines().collect::<Vec<_>>().join(", "))
+            format!("{FILE}, line {line}: {}", error.message().lines().collect::<Vec<_>>().join(", "))
         })
     }
 
     /// Returns the adjustments for one submission or student.
     pub fn for_id<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Adjustment> {
-        self.all.iter().filter(move |one| one.id.eq_ignore_ascii_case(id))
+        self.entries.iter().filter(move |adjustment| adjustment.id.eq_ignore_ascii_case(id))
     }
 
     /// Appends an adjustment to the file in the grades folder, unless an identical one exists. The date defaults to
@@ -142,15 +145,15 @@ impl Adjustments {
     /// # Errors
     /// Returns an error if the file cannot be parsed or written.
     pub fn append(grades: &Path, new: Adjustment) -> Result<AppendOutcome, String> {
-        let known = Adjustments::load(grades)?;
-        let same = |one: &&Adjustment| {
-            Adjustment { date: None, ..(*one).clone() } == Adjustment { date: None, ..new.clone() }
+        let existing = Adjustments::load(grades)?;
+        let is_same = |adjustment: &&Adjustment| {
+            Adjustment { date: None, ..(*adjustment).clone() } == Adjustment { date: None, ..new.clone() }
         };
-        if let Some(one) = known.all.iter().find(same) {
-            return Ok(AppendOutcome::Duplicate(one.clone()));
+        if let Some(adjustment) = existing.entries.iter().find(is_same) {
+            return Ok(AppendOutcome::Duplicate(adjustment.clone()));
         }
         let path = naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
-        let cannot = |why: std::io::Error| format!("cannot write {}: {why}", path.display());
+        let io_error = |error: std::io::Error| format!("cannot write {}: {error}", path.display());
         let old = std::fs::read(&path).unwrap_or_default();
         if std::str::from_utf8(&old).is_err() || old.contains(&0) {
             return Err(format!(
@@ -160,18 +163,19 @@ impl Adjustments {
         }
         let today = || jiff::ZonedDateTime::now().date().to_string();
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
-        let entry = toml_edit::ser::to_string(&new).map_err(|why| format!("cannot write {FILE}: {why}"))?;
+        let entry =
+            toml_edit::ser::to_string(&new).map_err(|error| format!("cannot write {FILE}: {error}"))?;
         let before = match old.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
         let text = format!("{before}\n[[adjustment]]\n{entry}");
-        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(cannot)?;
+        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
         // A single write keeps concurrent entries from interleaving. If the disk is full, the partial entry is removed.
-        if let Err(why) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
+        if let Err(error) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
             let _ = file.set_len(old.len() as u64);
-            return Err(cannot(why));
+            return Err(io_error(error));
         }
         Ok(AppendOutcome::New)
     }

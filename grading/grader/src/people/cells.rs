@@ -5,17 +5,16 @@ use unicode_normalization::UnicodeNormalization;
 /// Strips invisible content from a cell: unusual spaces, control characters, and the markers in `="00123"` and
 /// `'00123`, which keep numbers as text.
 pub(super) fn clean(cell: &str) -> String {
-    let visible = |letter: &char| {
+    let is_visible = |ch: &char| {
         // Zero-width joiners are legitimate in emojis and, in some languages, in names.
         let invisible =
-            matches!(letter, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}');
-        letter.is_whitespace() || !(letter.is_control() || invisible)
+            matches!(ch, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}');
+        ch.is_whitespace() || !(ch.is_control() || invisible)
     };
-    let cell: String = cell.nfc().filter(visible).collect();
+    let cell: String = cell.nfc().filter(is_visible).collect();
     let cell = cell.split_whitespace().collect::<Vec<_>>().join(" ");
     let quoted = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
-    let marked =
-        cell.strip_prefix('\'').filter(|rest| rest.starts_with(|letter: char| letter.is_ascii_digit()));
+    let marked = cell.strip_prefix('\'').filter(|rest| rest.starts_with(|ch: char| ch.is_ascii_digit()));
     quoted.or(marked).map(str::to_owned).unwrap_or(cell)
 }
 
@@ -50,10 +49,10 @@ pub(super) fn parse_id(cell: &str) -> Result<String, String> {
         && digits(power)
         && number.split(['.', ',']).all(digits)
     {
-        let (whole, rest) = number.split_once(['.', ',']).unwrap_or((number, ""));
+        let (integer, rest) = number.split_once(['.', ',']).unwrap_or((number, ""));
         // If the number of digits matches the exponent, no precision was lost.
         return match power.parse::<usize>() {
-            Ok(power) if power == rest.len() && whole.len() == 1 => Ok(format!("{whole}{rest}")),
+            Ok(power) if power == rest.len() && integer.len() == 1 => Ok(format!("{integer}{rest}")),
             _ => Err(format!(
                 "a spreadsheet has rounded the number {cell}. Format the column as text, and enter the number again"
             )),
@@ -64,12 +63,12 @@ pub(super) fn parse_id(cell: &str) -> Result<String, String> {
 
 /// Parses a whole number that a spreadsheet displays with thousands separators: `1,234,567`.
 fn strip_thousands_separators(cell: &str) -> Option<String> {
-    let between = cell.chars().find(|letter| !letter.is_ascii_digit())?;
-    let groups: Vec<&str> = cell.split(between).collect();
+    let separator = cell.chars().find(|ch| !ch.is_ascii_digit())?;
+    let groups: Vec<&str> = cell.split(separator).collect();
     let is_whole = |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
     let (first, others) = groups.split_first()?;
-    let begins = (1..=3).contains(&first.len()) && !first.starts_with('0');
-    (" ,.'’".contains(between) && begins && others.iter().all(is_whole)).then(|| groups.concat())
+    let has_valid_start = (1..=3).contains(&first.len()) && !first.starts_with('0');
+    (" ,.'’".contains(separator) && has_valid_start && others.iter().all(is_whole)).then(|| groups.concat())
 }
 
 /// Parses a number of days.

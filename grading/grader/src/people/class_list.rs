@@ -71,11 +71,11 @@ impl ClassList {
     /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to do.
     pub fn load(path: &Path, rubric: &Rubric) -> Result<ClassList, String> {
         let (text, name) = super::read(path)?;
-        let read = ClassList::parse_with_lines(&text, Some(rubric));
-        let (mut list, _) = read.map_err(|why| format!("{name}{why}"))?;
-        list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
-        list.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
-        Ok(list)
+        let result = ClassList::parse_with_lines(&text, Some(rubric));
+        let (mut class_list, _) = result.map_err(|error| format!("{name}{error}"))?;
+        class_list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
+        class_list.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
+        Ok(class_list)
     }
 
     /// Parses the text of the file.
@@ -83,7 +83,7 @@ impl ClassList {
     /// # Errors
     /// See [`ClassList::load`]. The message is meant to be appended to the file name.
     pub fn parse(text: &str) -> Result<ClassList, String> {
-        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(list, _)| list)
+        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(class_list, _)| class_list)
     }
 
     /// Like [`ClassList::parse`], but also returns each person's line number. Without a rubric, deadlines are not read.
@@ -97,10 +97,12 @@ impl ClassList {
         let deadlines = deadlines.transpose().map_err(|error| format!(", line {}: {error}", table.line))?;
         let semicolons = table.delimiter == b';';
         let teams_known = teams.is_some();
-        let mut list = ClassList { semicolons, teams_known, ..ClassList::default() };
+        let mut class_list = ClassList { semicolons, teams_known, ..ClassList::default() };
         let mut lines: Vec<u64> = Vec::new();
-        list.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
-        list.deadline_notes.extend(deadlines.iter().flat_map(|found| &found.notes).cloned());
+        class_list
+            .notes
+            .extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
+        class_list.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
         let mut staff = 0;
         let mut roles = BTreeSet::new();
         for row in &table.rows {
@@ -114,40 +116,47 @@ impl ClassList {
                 }
                 None => drop(roles.insert(role)),
             }
-            let at_line = |error| format!(", line {line}: {error}");
-            let Some(mut person) = table.person(row).map_err(at_line)? else { continue };
-            deadlines.iter().try_for_each(|found| found.apply(row, &mut person)).map_err(at_line)?;
-            match list.people.iter().position(|one| one.id.to_lowercase() == person.id.to_lowercase()) {
-                Some(at) if list.people[at] == person => {}
-                Some(at) => {
+            let with_line_number = |error| format!(", line {line}: {error}");
+            let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
+            deadlines
+                .iter()
+                .try_for_each(|columns| columns.apply(row, &mut person))
+                .map_err(with_line_number)?;
+            match class_list
+                .people
+                .iter()
+                .position(|other| other.id.to_lowercase() == person.id.to_lowercase())
+            {
+                Some(index) if class_list.people[index] == person => {}
+                Some(index) => {
                     return Err(format!(
                         ", line {line}: {} also appears on line {} with different data. Delete one of the lines",
-                        person.id, lines[at]
+                        person.id, lines[index]
                     ));
                 }
                 None => {
                     lines.push(line);
-                    list.people.push(person);
+                    class_list.people.push(person);
                 }
             }
         }
         if staff > 0 {
-            let who = if staff == 1 { "1 person".to_owned() } else { format!("{staff} people") };
-            list.notes.push(format!(": skipped {who} with a staff role"));
+            let people = if staff == 1 { "1 person".to_owned() } else { format!("{staff} people") };
+            class_list.notes.push(format!(": skipped {people} with a staff role"));
         }
-        list.notes.extend(roles.iter().map(|role| {
+        class_list.notes.extend(roles.iter().map(|role| {
             format!(
                 ": unknown role `{role}`; people with this role count as students. If they are staff, \
                 delete their lines"
             )
         }));
-        let questions = teams::assign(&mut list.people, table.columns.has_group_lists(), teams);
-        let questions = questions.into_iter().chain(teams::similar_names_note(&list.people));
-        list.notes.extend(questions.map(|question| format!(": {question}")));
-        if list.people.is_empty() {
+        let questions = teams::assign(&mut class_list.people, table.columns.has_group_lists(), teams);
+        let questions = questions.into_iter().chain(teams::similar_names_note(&class_list.people));
+        class_list.notes.extend(questions.map(|question| format!(": {question}")));
+        if class_list.people.is_empty() {
             return Err(" contains no students. Add a line for each student below the header row".to_owned());
         }
-        Ok((list, lines))
+        Ok((class_list, lines))
     }
 }
 
@@ -172,10 +181,10 @@ impl Table {
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         // Excel reads and writes a `sep=;` line that specifies the delimiter.
         let first = text.lines().next().unwrap_or_default().trim();
-        let told = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+        let declared = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
         let mut best: Option<Table> = None;
-        let mut why_not = None;
-        for delimiter in told.map_or(DELIMITERS.to_vec(), |told| vec![told]) {
+        let mut first_error = None;
+        for delimiter in declared.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter]) {
             match Table::split(text, delimiter) {
                 Ok(Some(table))
                     if best.as_ref().is_none_or(|best| table.columns.count() > best.columns.count()) =>
@@ -183,14 +192,14 @@ impl Table {
                     best = Some(table);
                 }
                 Ok(_) => {}
-                Err(why) => why_not = why_not.or(Some(why)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        match (best, why_not) {
+        match (best, first_error) {
             // Ignore an error from one delimiter if another delimiter produces a table with several known columns.
             (Some(table), None) => Ok(table),
             (Some(table), Some(_)) if table.columns.count() > 1 => Ok(table),
-            (_, Some(why)) => Err(why),
+            (_, Some(reason)) => Err(reason),
             (None, None) => {
                 Err(" has no column names. Start it with a line such as `id,name,email,section,group,extra \
                  days`"
@@ -205,24 +214,27 @@ impl Table {
             .flexible(true)
             .has_headers(false)
             .from_reader(text.as_bytes());
-        let mut rows = reader.records().collect::<Result<Vec<_>, _>>().map_err(|why| format!(": {why}"))?;
+        let mut rows =
+            reader.records().collect::<Result<Vec<_>, _>>().map_err(|error| format!(": {error}"))?;
         // A quoted cell may contain line breaks. If it also contains delimiters after a line break, the closing quote
         // is missing.
-        let takes_in =
+        let has_unclosed_quote =
             |cell: &str| cell.split_once('\n').is_some_and(|(_, rest)| rest.contains(char::from(delimiter)));
-        let known = |row: &StringRecord| {
+        let known_columns = |row: &StringRecord| {
             columns::read(row)
-                .map_or(usize::MAX, |columns| if columns.identify_people() { columns.count() } else { 0 })
+                .map_or(usize::MAX, |columns| if columns.identifies_people() { columns.count() } else { 0 })
         };
         // The header is the first row with two known column names, or else the first row with one.
         let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
-        let found =
-            top.iter().position(|row| known(row) > 1).or_else(|| top.iter().position(|row| known(row) > 0));
-        let Some(at) = found else { return Ok(None) };
-        let line = rows[at].position().map_or(0, csv::Position::line);
-        let columns = columns::read(&rows[at]).map_err(|why| format!(", line {line}: {why}"))?;
-        let titles = rows.drain(..=at).next_back().unwrap_or_default();
-        if let Some(row) = rows.iter().find(|row| row.iter().any(takes_in)) {
+        let header_index = top
+            .iter()
+            .position(|row| known_columns(row) > 1)
+            .or_else(|| top.iter().position(|row| known_columns(row) > 0));
+        let Some(index) = header_index else { return Ok(None) };
+        let line = rows[index].position().map_or(0, csv::Position::line);
+        let columns = columns::read(&rows[index]).map_err(|error| format!(", line {line}: {error}"))?;
+        let titles = rows.drain(..=index).next_back().unwrap_or_default();
+        if let Some(row) = rows.iter().find(|row| row.iter().any(has_unclosed_quote)) {
             let line = row.position().map_or(0, csv::Position::line);
             return Err(format!(
                 ", line {line}: missing closing quote. Delete the opening quote or add the closing one"
@@ -233,20 +245,20 @@ impl Table {
 }
 
 fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option<Person>, String> {
-    let one = |field| columns.first_cell(field, row);
+    let cell = |field| columns.first_cell(field, row);
     let mut names = Vec::new();
-    let mut typed = Vec::new();
+    let mut literal_ids = Vec::new();
     for cell in columns.cells(Field::Id, row).chain(columns.cells(Field::Login, row)) {
         let id = cells::parse_id(&cell)?;
         // `1.001` may be a login rather than a number with a thousands separator.
-        typed.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
+        literal_ids.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
         names.extend(Some(id).filter(|id| !id.is_empty()));
     }
-    let name = one(Field::Name);
-    let last = one(Field::Last);
-    let email = one(Field::Email);
+    let name = cell(Field::Name);
+    let last = cell(Field::Last);
+    let email = cell(Field::Email);
     let name = match (name.is_empty(), last.is_empty()) {
-        (true, _) => format!("{} {last}", one(Field::First)).trim().to_owned(),
+        (true, _) => format!("{} {last}", cell(Field::First)).trim().to_owned(),
         (false, false) if !name.contains(' ') => format!("{name} {last}"),
         _ => name,
     };
@@ -254,21 +266,21 @@ fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<
     let id =
         names.first().cloned().or_else(|| [login, name.clone()].into_iter().find(|word| !word.is_empty()));
     let Some(id) = id.filter(|id| !fuzzy_key(id).is_empty()) else { return Ok(None) };
-    let last_word = if name.is_empty() { &id } else { &name };
-    let is_sum = email.is_empty()
+    let label = if name.is_empty() { &id } else { &name };
+    let is_summary = email.is_empty()
         && (is_last || name.is_empty())
-        && SUMMARY_LABELS.contains(&fuzzy_key(last_word).as_str());
-    if is_sum || NOT_STUDENTS.contains(&fuzzy_key(&name).as_str()) {
+        && SUMMARY_LABELS.contains(&fuzzy_key(label).as_str());
+    if is_summary || NOT_STUDENTS.contains(&fuzzy_key(&name).as_str()) {
         return Ok(None);
     }
-    let also = names.into_iter().skip(1).chain(typed).collect();
+    let other_ids = names.into_iter().skip(1).chain(literal_ids).collect();
     Ok(Some(Person {
         id,
         name,
         email,
-        section: one(Field::Section),
-        group: one(Field::Group),
-        other_ids: also,
+        section: cell(Field::Section),
+        group: cell(Field::Group),
+        other_ids,
         ..Person::default()
     }))
 }

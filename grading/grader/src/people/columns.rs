@@ -74,9 +74,9 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
 pub(super) struct Columns {
     /// The recognized columns: the kind of data, the rank of the name, and the index. The least ambiguous names come
     /// first.
-    known: Vec<(Field, usize, usize)>,
+    recognized: Vec<(Field, usize, usize)>,
     /// The number of further columns that are recognized elsewhere.
-    others: usize,
+    other_count: usize,
     /// Notes about columns whose names may contain typos.
     pub(super) notes: Vec<String>,
 }
@@ -84,19 +84,20 @@ pub(super) struct Columns {
 impl Columns {
     /// Returns the number of known columns.
     pub(super) fn count(&self) -> usize {
-        self.known.len() + self.others
+        self.recognized.len() + self.other_count
     }
 
     /// Returns whether the columns identify people.
-    pub(super) fn identify_people(&self) -> bool {
-        let tells = [Field::Id, Field::Login, Field::Email, Field::Name, Field::First, Field::Last];
-        self.known.iter().any(|(field, ..)| tells.contains(field))
+    pub(super) fn identifies_people(&self) -> bool {
+        let identifying_fields =
+            [Field::Id, Field::Login, Field::Email, Field::Name, Field::First, Field::Last];
+        self.recognized.iter().any(|(field, ..)| identifying_fields.contains(field))
     }
 
     /// Returns whether the group column's header implies several groups per cell.
     pub(super) fn has_group_lists(&self) -> bool {
         const FIRST_PLURAL_RANK: usize = 5;
-        self.known.iter().any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
+        self.recognized.iter().any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
     }
 
     /// Returns the non-empty cells of a row with this kind of data.
@@ -105,8 +106,8 @@ impl Columns {
         field: Field,
         row: &'a StringRecord,
     ) -> impl Iterator<Item = String> + 'a {
-        let columns = self.known.iter().filter(move |(one, ..)| *one == field);
-        columns.filter_map(|(_, _, place)| row.get(*place).map(clean)).filter(|cell| !cell.is_empty())
+        let columns = self.recognized.iter().filter(move |(kind, ..)| *kind == field);
+        columns.filter_map(|(_, _, column)| row.get(*column).map(clean)).filter(|cell| !cell.is_empty())
     }
 
     /// Returns the first non-empty cell with this kind of data, or an empty string.
@@ -122,43 +123,46 @@ impl Columns {
 pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
     let mut columns = Columns::default();
     let mut unknown = Vec::new();
-    for (place, cell) in row.iter().enumerate() {
+    for (column, cell) in row.iter().enumerate() {
         let word = fuzzy_key(cell);
-        let find =
-            |(field, words): &(Field, &[&str])| Some((*field, words.iter().position(|one| *one == word)?));
+        let find = |(field, words): &(Field, &[&str])| {
+            Some((*field, words.iter().position(|spelling| *spelling == word)?))
+        };
         match SPELLINGS.iter().find_map(find) {
-            Some((field, rank)) => columns.known.push((field, rank, place)),
-            None if is_about_deadlines(cell) => columns.others += 1,
+            Some((field, rank)) => columns.recognized.push((field, rank, column)),
+            None if is_about_deadlines(cell) => columns.other_count += 1,
             None if word.len() > 3 => unknown.push(cell),
             None => {}
         }
     }
-    columns.known.sort_by_key(|(_, rank, place)| (*rank, *place));
-    for (at, (field, rank, place)) in columns.known.iter().enumerate() {
+    columns.recognized.sort_by_key(|(_, rank, column)| (*rank, *column));
+    for (index, (field, rank, column)) in columns.recognized.iter().enumerate() {
         // A person can have several IDs and logins, any of which may identify a submission. All other columns must be
         // unique.
-        let many = matches!(field, Field::Id | Field::Login);
-        let other =
-            columns.known[..at].iter().find(|(one, other, _)| one == field && (!many || other == rank));
+        let is_repeatable = matches!(field, Field::Id | Field::Login);
+        let other = columns.recognized[..index]
+            .iter()
+            .find(|(kind, other, _)| kind == field && (!is_repeatable || other == rank));
         if let Some((_, _, other)) = other {
-            let [one, two] = [other, place].map(|place| clean(row.get(*place).unwrap_or_default()));
-            let what = if one == two {
-                format!("there are two columns named `{one}`")
+            let [first, second] = [other, column].map(|column| clean(row.get(*column).unwrap_or_default()));
+            let problem = if first == second {
+                format!("there are two columns named `{first}`")
             } else {
-                format!("the columns `{one}` and `{two}` have the same meaning")
+                format!("the columns `{first}` and `{second}` have the same meaning")
             };
-            return Err(format!("{what}. Rename or delete one"));
+            return Err(format!("{problem}. Rename or delete one"));
         }
     }
     for cell in unknown {
         let missing =
-            SPELLINGS.iter().filter(|(field, _)| columns.known.iter().all(|(one, ..)| one != field));
+            SPELLINGS.iter().filter(|(field, _)| columns.recognized.iter().all(|(kind, ..)| kind != field));
         let names: Vec<String> = missing.map(|(_, words)| words[0].to_owned()).collect();
-        if let Some(near) = suggest::nearest(&fuzzy_key(cell), &names).first() {
-            let near = if near == "extradays" { "extra days" } else { near };
-            columns
-                .notes
-                .push(format!("ignoring the unknown column `{}`; did you mean `{near}`?", clean(cell)));
+        if let Some(suggestions) = suggest::nearest(&fuzzy_key(cell), &names).first() {
+            let suggestions = if suggestions == "extradays" { "extra days" } else { suggestions };
+            columns.notes.push(format!(
+                "ignoring the unknown column `{}`; did you mean `{suggestions}`?",
+                clean(cell)
+            ));
         }
     }
     Ok(columns)

@@ -5,7 +5,7 @@
 use super::cells::{clean, parse_days};
 use super::late::add_days;
 use super::{Person, Rubric};
-use crate::dates::{self, Written};
+use crate::dates::{self, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
 use csv::StringRecord;
@@ -108,12 +108,11 @@ const VOCABULARY: [(&str, &[&str]); 8] = [
 /// Splits a title without spaces and punctuation into the lab that it names and the rest.
 fn split_scope(key: &str) -> (String, Vec<String>) {
     let Some((before, rest)) = key.split_once("lab") else { return (String::new(), vec![key.to_owned()]) };
-    let (number, after) =
-        rest.split_at(rest.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(rest.len()));
+    let (number, after) = rest.split_at(rest.find(|ch: char| !ch.is_ascii_digit()).unwrap_or(rest.len()));
     // The letter after the number names a part, unless it begins the next word.
-    let letters =
-        usize::from(words(after).is_none() && after.starts_with(|letter: char| letter.is_ascii_lowercase()));
-    (format!("lab{number}{}", &after[..letters]), vec![before.to_owned(), after[letters..].to_owned()])
+    let suffix_len =
+        usize::from(words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()));
+    (format!("lab{number}{}", &after[..suffix_len]), vec![before.to_owned(), after[suffix_len..].to_owned()])
 }
 
 /// Returns the kinds of the words that a text consists of.
@@ -156,7 +155,7 @@ pub(super) fn is_about_deadlines(title: &str) -> bool {
 
 fn looks_relevant(title: &str) -> bool {
     let title = deunicode::deunicode(title).to_lowercase();
-    let mut words = title.split(|letter: char| !letter.is_ascii_alphabetic());
+    let mut words = title.split(|ch: char| !ch.is_ascii_alphabetic());
     words.any(|word| HINTS.iter().any(|hint| word.starts_with(hint)) && !word.starts_with("latest"))
 }
 
@@ -169,7 +168,7 @@ impl DeadlineColumns {
     ) -> Result<DeadlineColumns, String> {
         let zone = rubric.time_zone();
         let course_budget = rubric.late_days.unwrap_or(0);
-        let mut found = DeadlineColumns { columns: Vec::new(), zone, course_budget, notes: Vec::new() };
+        let mut columns = DeadlineColumns { columns: Vec::new(), zone, course_budget, notes: Vec::new() };
         for (index, title) in titles.iter().map(clean).enumerate() {
             let column = interpret(&title, rubric.late_days.is_some()).map(|(scope, meaning)| Column {
                 index,
@@ -181,26 +180,26 @@ impl DeadlineColumns {
                 let cells =
                     rows.iter().filter(|row| row.get(index).is_some_and(|cell| !is_empty(&clean(cell))));
                 let results: Vec<bool> =
-                    cells.map(|row| found.read(column, row, &mut Person::default()).is_ok()).collect();
+                    cells.map(|row| columns.read(column, row, &mut Person::default()).is_ok()).collect();
                 results.is_empty() || results.contains(&true) || fuzzy_key(&title) == "extradays"
             };
             match column.filter(is_readable) {
                 Some(column) => {
                     let is_same = |other: &&Column| other.scope == column.scope && other.meaning == column.meaning;
-                    if let Some(Column { title: other, .. }) = found.columns.iter().find(is_same) {
+                    if let Some(Column { title: other, .. }) = columns.columns.iter().find(is_same) {
                         return Err(format!("the columns `{other}` and `{title}` have the same meaning. Rename or delete one"));
                     }
-                    found.notes.push(column.describe(rubric));
-                    found.columns.push(column);
+                    columns.notes.push(column.describe(rubric));
+                    columns.columns.push(column);
                 }
-                None if looks_relevant(&title) => found.notes.push(format!(
+                None if looks_relevant(&title) => columns.notes.push(format!(
                     "the column `{title}` is not used. For extensions, name it `extra days`, `lab2 extension (hours)` or \
                      `lab2 deadline`, and enter numbers or dates"
                 )),
                 None => {}
             }
         }
-        Ok(found)
+        Ok(columns)
     }
 
     /// Gives a person the extensions and the budget in their row.
@@ -235,17 +234,17 @@ impl DeadlineColumns {
     /// Reads a cell. Its own unit takes precedence over the column's.
     fn length(&self, meaning: Meaning, cell: &str) -> Result<Length, String> {
         let lower = deunicode::deunicode(cell).to_lowercase();
-        let in_hours = ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
+        let hours_text = ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
         let is_number = !lower.ends_with(char::is_alphabetic);
-        let hours = in_hours.or((meaning == Meaning::Hours && is_number).then_some(&lower));
+        let hours = hours_text.or((meaning == Meaning::Hours && is_number).then_some(&lower));
         let hours = hours.and_then(|number| number.trim().replace(',', ".").parse().ok());
         if let Some(hours) = hours.filter(|hours| (0.0..=366.0 * 24.0).contains(hours)) {
             return Ok(Length::Hours(hours));
         }
         match (parse_days(cell), dates::parse(cell, &self.zone)) {
             (Ok(days), _) if meaning == Meaning::Days || !is_number => Ok(Length::Days(days)),
-            (_, Ok(Written::Day(date))) => Ok(Length::UntilDay(date)),
-            (_, Ok(Written::Local(time) | Written::Exact(time))) => Ok(Length::Until(time)),
+            (_, Ok(ParsedDate::Day(date))) => Ok(Length::UntilDay(date)),
+            (_, Ok(ParsedDate::Local(time) | ParsedDate::Exact(time))) => Ok(Length::Until(time)),
             (_, Err(_)) if meaning == Meaning::Hours => {
                 Err(format!("invalid number of hours `{cell}`; expected a number such as 36"))
             }
@@ -263,7 +262,7 @@ impl Column {
     fn describe(&self, rubric: &Rubric) -> String {
         let Column { title, scope, .. } = self;
         let labs = if scope.is_empty() { "every lab" } else { scope };
-        let what = match self.meaning {
+        let description = match self.meaning {
             Meaning::Days => format!("an extension for {labs}, in days"),
             Meaning::Hours => format!("an extension for {labs}, in hours"),
             Meaning::Date => format!("an extended deadline for {labs}"),
@@ -272,7 +271,7 @@ impl Column {
         };
         let has_deadline = scope.is_empty() || rubric.deadlines.keys().any(|part| covers(scope, part));
         let unused = if has_deadline { "" } else { ", but is not used: the rubric has no deadline for it" };
-        format!("the column `{title}` is read as {what}{unused}")
+        format!("the column `{title}` is read as {description}{unused}")
     }
 }
 
@@ -292,8 +291,9 @@ impl Person {
                 local.to_zoned_datetime(zone.clone()).map_or(deadline, |end| end.timestamp())
             }
         };
-        let own = self.extensions.iter().filter(|extension| covers(&extension.scope, part));
-        own.map(|extension| extension.length)
+        let extensions = self.extensions.iter().filter(|extension| covers(&extension.scope, part));
+        extensions
+            .map(|extension| extension.length)
             .chain([Length::Days(self.extra_days)])
             .map(end)
             .fold(deadline, Ord::max)

@@ -11,13 +11,12 @@ pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
     let changed: String = match platform {
         // `sanitize_file_name` in Canvas's `content_zipper.rb` removes everything except Ruby's `[[:word:]]`.
         Platform::Canvas => {
-            let is_word =
-                |letter: &char| letter.is_alphanumeric() || is_combining_mark(*letter) || *letter == '_';
+            let is_word = |ch: &char| ch.is_alphanumeric() || is_combining_mark(*ch) || *ch == '_';
             name.nfc().filter(is_word).collect()
         }
         // `download_submissions`, and `clean_param` with PARAM_FILE.
         Platform::Moodle => {
-            let is_kept = |letter: &char| !letter.is_control() && !"&<>\"`|':\\/".contains(*letter);
+            let is_kept = |ch: &char| !ch.is_control() && !"&<>\"`|':\\/".contains(*ch);
             name.replace('_', " ").chars().filter(is_kept).collect()
         }
         // A plain folder may be a GitHub repository without its history.
@@ -30,11 +29,11 @@ pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
 /// Converts a team name to a GitHub URL slug: "My TEam Näme" becomes `my-team-name`.
 fn slug(name: &str) -> String {
     let mut slug = String::new();
-    for letter in name.nfc() {
-        let is_latin = matches!(letter, '\u{c0}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}');
-        match deunicode::deunicode_char(letter).filter(|_| is_latin) {
+    for ch in name.nfc() {
+        let is_latin = matches!(ch, '\u{c0}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}');
+        match deunicode::deunicode_char(ch).filter(|_| is_latin) {
             Some(plain) => slug.push_str(plain),
-            None if letter.is_ascii_alphanumeric() || letter == '_' => slug.push(letter),
+            None if ch.is_ascii_alphanumeric() || ch == '_' => slug.push(ch),
             None if slug.ends_with('-') => {}
             None => slug.push('-'),
         }

@@ -23,7 +23,7 @@ pub(crate) struct Index {
     names: ByWord,
     groups: ByWord,
     /// By names and groups, as each platform writes them in file names.
-    in_files: Vec<(Platform, ByWord, ByWord)>,
+    by_platform: Vec<(Platform, ByWord, ByWord)>,
     /// By a simplified form, to find similar names, logins and numbers.
     similar: ByWord,
 }
@@ -31,25 +31,25 @@ pub(crate) struct Index {
 impl Index {
     pub(crate) fn new(people: &[Person]) -> Index {
         let mut index = Index::default();
-        for (at, person) in people.iter().enumerate() {
+        for (position, person) in people.iter().enumerate() {
             let login = person.email.split('@').next().unwrap_or_default();
-            add(&mut index.course_ids, normalize_id(&person.id), at);
+            add(&mut index.course_ids, normalize_id(&person.id), position);
             for word in person.other_ids.iter().chain([&person.id, &person.email]) {
-                add(&mut index.ids, normalize_id(word), at);
+                add(&mut index.ids, normalize_id(word), position);
             }
-            add(&mut index.logins, normalize_id(login), at);
+            add(&mut index.logins, normalize_id(login), position);
             for name in name_forms(&person.name) {
-                add(&mut index.names, normalize(&name), at);
+                add(&mut index.names, normalize(&name), position);
             }
-            add(&mut index.groups, normalize(&person.group), at);
+            add(&mut index.groups, normalize(&person.group), position);
             let words =
                 person.other_ids.iter().map(String::as_str).chain([person.id.as_str(), login, &person.group]);
             let names = name_rotations(&person.name);
             for word in words.chain(names.iter().map(String::as_str)) {
-                add(&mut index.similar, fuzzy_key(word), at);
+                add(&mut index.similar, fuzzy_key(word), position);
             }
         }
-        index.in_files = Platform::ALL.map(|platform| index_file_names(platform, people)).into();
+        index.by_platform = Platform::ALL.map(|platform| index_file_names(platform, people)).into();
         index
     }
 
@@ -68,51 +68,53 @@ impl Index {
     /// Resolves a word typed by an instructor, trying it first as an ID, then as a person's name, then as a group name.
     pub(crate) fn resolve_name(&self, word: &str) -> People {
         let by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
-        let found = self.resolve_id(word).or_else(by_name).or_else(|| self.groups.get(&normalize(word)));
-        found.cloned().unwrap_or_default()
+        let people = self.resolve_id(word).or_else(by_name).or_else(|| self.groups.get(&normalize(word)));
+        people.cloned().unwrap_or_default()
     }
 
     /// Returns the owners of a submission with this name on this platform: nobody, one person, or a whole group.
     ///
     /// # Errors
     /// Returns the candidates if the owner is ambiguous and only the instructor can decide.
-    pub(crate) fn find(&self, platform: Platform, who: &Identity) -> Result<People, People> {
-        let Some((_, names, groups)) = self.in_files.iter().find(|(one, ..)| *one == platform) else {
+    pub(crate) fn find(&self, platform: Platform, identity: &Identity) -> Result<People, People> {
+        let Some((_, names, groups)) =
+            self.by_platform.iter().find(|(known_platform, ..)| *known_platform == platform)
+        else {
             return Ok(People::new());
         };
         let person = |word: &String| {
-            let typed = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
-            let known = self.by_id(word).or_else(typed).or_else(|| names.get(&normalize(word)));
+            let by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
+            let people = self.by_id(word).or_else(by_name).or_else(|| names.get(&normalize(word)));
             // Blackboard puts the assignment's name before the login, which may itself contain `_`.
-            let is_end = platform == Platform::Blackboard;
-            known.cloned().or_else(|| self.by_login_suffix(word).filter(|_| is_end))
+            let is_line_end = platform == Platform::Blackboard;
+            people.cloned().or_else(|| self.by_login_suffix(word).filter(|_| is_line_end))
         };
-        let found: Vec<People> = who.identifiers.iter().filter_map(person).collect();
-        let Some(first) = found.first() else {
+        let candidates: Vec<People> = identity.identifiers.iter().filter_map(person).collect();
+        let Some(first) = candidates.first() else {
             let group =
                 |word: &String| self.groups.get(&normalize(word)).or_else(|| groups.get(&normalize(word)));
-            return match who.identifiers.iter().find_map(group) {
+            return match identity.identifiers.iter().find_map(group) {
                 Some(people) if self.groups.values().any(|group| group == people) => Ok(people.clone()),
-                Some(of_several) => Err(of_several.clone()),
-                None => self.similar(who),
+                Some(candidates) => Err(candidates.clone()),
+                None => self.similar(identity),
             };
         };
-        let common = found.iter().fold(first.clone(), |common, next| &common & next);
+        let common = candidates.iter().fold(first.clone(), |common, next| &common & next);
         match common.len() {
             1 => Ok(common),
-            0 => Err(found.into_iter().flatten().collect()),
+            0 => Err(candidates.into_iter().flatten().collect()),
             _ => Err(common),
         }
     }
 
     /// Returns people with similar names as candidates. A similar name is never enough to assign a submission.
-    fn similar(&self, who: &Identity) -> Result<People, People> {
-        let spelled = |word: &String| self.similar.get(&fuzzy_key(word)).cloned();
-        match who
+    fn similar(&self, identity: &Identity) -> Result<People, People> {
+        let similar_people = |word: &String| self.similar.get(&fuzzy_key(word)).cloned();
+        match identity
             .identifiers
             .iter()
-            .find_map(spelled)
-            .or_else(|| who.identifiers.iter().find_map(|word| self.by_login_suffix(word)))
+            .find_map(similar_people)
+            .or_else(|| identity.identifiers.iter().find_map(|word| self.by_login_suffix(word)))
         {
             Some(candidates) => Err(candidates),
             None => Ok(People::new()),
@@ -133,8 +135,8 @@ impl Index {
             let before = word.strip_suffix(login.as_str()).filter(|_| login.len() > 2)?;
             before.ends_with(['-', '_', ' ']).then(|| before.to_owned())
         };
-        let all = self.ids.iter().chain(&self.logins);
-        all.filter_map(|one| Some((before(one.0)?, one.1))).collect()
+        let logins = self.ids.iter().chain(&self.logins);
+        logins.filter_map(|entry| Some((before(entry.0)?, entry.1))).collect()
     }
 
     /// Returns the prefix that precedes the login in several submission names, for example `lab2-`. A single occurrence
@@ -152,9 +154,9 @@ impl Index {
     }
 }
 
-fn add(to: &mut ByWord, word: String, at: usize) {
+fn add(map: &mut ByWord, word: String, index: usize) {
     if !word.is_empty() {
-        to.entry(word).or_default().insert(at);
+        map.entry(word).or_default().insert(index);
     }
 }
 
@@ -162,25 +164,25 @@ fn add(to: &mut ByWord, word: String, at: usize) {
 fn index_file_names(platform: Platform, people: &[Person]) -> (Platform, ByWord, ByWord) {
     let mut names = ByWord::new();
     let mut groups = ByWord::new();
-    for (at, person) in people.iter().enumerate() {
+    for (index, person) in people.iter().enumerate() {
         // On these platforms each site chooses the order of first and last names.
-        let has_order = matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);
-        for name in if has_order { name_rotations(&person.name) } else { name_forms(&person.name) } {
+        let is_ordered = matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);
+        for name in if is_ordered { name_rotations(&person.name) } else { name_forms(&person.name) } {
             // Moodle prefixes each member's name with the team name.
             if platform == Platform::Moodle && !person.group.is_empty() {
-                add(&mut names, file_name_form(platform, &format!("{}-{name}", person.group)), at);
+                add(&mut names, file_name_form(platform, &format!("{}-{name}", person.group)), index);
             }
-            add(&mut names, file_name_form(platform, &name), at);
+            add(&mut names, file_name_form(platform, &name), index);
         }
-        add(&mut groups, file_name_form(platform, &person.group), at);
+        add(&mut groups, file_name_form(platform, &person.group), index);
     }
     (platform, names, groups)
 }
 
 /// Returns a name as written and, if it has the form `Last, First`, also as `First Last`.
 fn name_forms(name: &str) -> Vec<String> {
-    let turned = name.split_once(',').map(|(last, first)| format!("{} {}", first.trim(), last.trim()));
-    std::iter::once(name.to_owned()).chain(turned).collect()
+    let reversed = name.split_once(',').map(|(last, first)| format!("{} {}", first.trim(), last.trim()));
+    std::iter::once(name.to_owned()).chain(reversed).collect()
 }
 
 /// Returns a name in every order in which a platform may write it: `Alice Brown` can also be `Brown, Alice`.

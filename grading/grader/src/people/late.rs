@@ -13,7 +13,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lateness {
     /// The delay; `None` if the platform only marks the submission as late.
-    pub by: Option<SignedDuration>,
+    pub delay: Option<SignedDuration>,
 }
 
 /// Returns the same local time some days later, even if the clocks change in between.
@@ -30,8 +30,8 @@ pub(crate) fn days_late(zone: &TimeZone, deadline: Timestamp, time: Timestamp) -
     // Delays are stored in whole seconds.
     let time = Timestamp::from_second(time.as_second()).unwrap_or(time);
     // A change of the clocks moves the end of a day by less than a day.
-    let at_least = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
-    let days = (at_least..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
+    let min_percent = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
+    let days = (min_percent..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
     days.unwrap_or(MAX_DAYS) as u64
 }
 
@@ -44,17 +44,19 @@ pub(crate) fn format_time(zone: &TimeZone, time: Timestamp) -> String {
 }
 
 impl fmt::Display for Lateness {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(by) = self.by else { return write!(to, "late; the platform does not report by how much") };
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(delay) = self.delay else {
+            return write!(f, "late; the platform does not report by how much");
+        };
         let count =
             |number: i64, unit: &str| format!("{number} {unit}{}", if number == 1 { "" } else { "s" });
-        let minutes = by.as_secs() / 60;
+        let minutes = delay.as_secs() / 60;
         match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
-            (0, 0, 0) => write!(to, "less than a minute late"),
-            (0, 0, minutes) => write!(to, "{} late", count(minutes, "minute")),
-            (0, hours, _) => write!(to, "{} late", count(hours, "hour")),
-            (days, 0, _) => write!(to, "{} late", count(days, "day")),
-            (days, hours, _) => write!(to, "{} and {} late", count(days, "day"), count(hours, "hour")),
+            (0, 0, 0) => write!(f, "less than a minute late"),
+            (0, 0, minutes) => write!(f, "{} late", count(minutes, "minute")),
+            (0, hours, _) => write!(f, "{} late", count(hours, "hour")),
+            (days, 0, _) => write!(f, "{} late", count(days, "day")),
+            (days, hours, _) => write!(f, "{} and {} late", count(days, "day"), count(hours, "hour")),
         }
     }
 }
@@ -67,16 +69,16 @@ impl fmt::Display for Lateness {
 #[serde(try_from = "String", into = "String")]
 pub struct LateRule {
     /// The penalty for each day or partial day, as a percentage of the possible points.
-    pub a_day: f64,
+    pub percent_per_day: f64,
     /// The minimum grade after the penalty, as a percentage of the possible points.
-    pub at_least: f64,
+    pub min_percent: f64,
 }
 
 impl LateRule {
     /// Returns the points after the penalty for this many days.
-    pub fn apply_days(&self, points: f64, possible: f64, days: u64) -> f64 {
-        let least = points.min(possible * self.at_least / 100.0);
-        (points - possible * days as f64 * self.a_day / 100.0).max(least)
+    pub fn apply_days(&self, points: f64, max_points: f64, days: u64) -> f64 {
+        let min_points = points.min(max_points * self.min_percent / 100.0);
+        (points - max_points * days as f64 * self.percent_per_day / 100.0).max(min_points)
     }
 }
 
@@ -88,18 +90,18 @@ impl FromStr for LateRule {
             let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok()?;
             (0.0..=100.0).contains(&number).then_some(number)
         };
-        let read = || {
+        let parse = || {
             let lower = text.to_lowercase();
-            let (a_day, at_least) = lower.split_once(',').unwrap_or((&lower, "at least 0%"));
-            let a_day = ["a day", "per day", "/day", "/ day"]
+            let (percent_per_day, min_percent) = lower.split_once(',').unwrap_or((&lower, "at least 0%"));
+            let percent_per_day = ["a day", "per day", "/day", "/ day"]
                 .iter()
-                .find_map(|unit| a_day.trim().strip_suffix(unit))?;
+                .find_map(|unit| percent_per_day.trim().strip_suffix(unit))?;
             Some(LateRule {
-                a_day: percent(a_day)?,
-                at_least: percent(at_least.trim().strip_prefix("at least")?)?,
+                percent_per_day: percent(percent_per_day)?,
+                min_percent: percent(min_percent.trim().strip_prefix("at least")?)?,
             })
         };
-        read().ok_or_else(|| {
+        parse().ok_or_else(|| {
             format!("invalid late rule `{text}`; expected `10% a day` or `10% a day, at least 50%`")
         })
     }
@@ -115,9 +117,9 @@ impl TryFrom<String> for LateRule {
 
 impl From<LateRule> for String {
     fn from(rule: LateRule) -> String {
-        match rule.at_least {
-            0.0 => format!("{}% a day", rule.a_day),
-            least => format!("{}% a day, at least {least}%", rule.a_day),
+        match rule.min_percent {
+            0.0 => format!("{}% a day", rule.percent_per_day),
+            min_percent => format!("{}% a day, at least {min_percent}%", rule.percent_per_day),
         }
     }
 }

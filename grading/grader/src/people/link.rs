@@ -28,75 +28,81 @@ pub struct MatchedStudent {
 }
 
 /// Finds each student's submission. Without a class list, the class consists of everyone who submitted.
-pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
-    let Some(list) = list else { return link_without_list(submissions) };
-    let index = Index::new(&list.people);
-    let mut linked = MatchedClass::default();
+pub fn link(class_list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
+    let Some(class_list) = class_list else { return link_without_list(submissions) };
+    let index = Index::new(&class_list.people);
+    let mut matches = MatchedClass::default();
     // The flag is true if the student submitted it personally, and false if another group member did.
     let mut by_person: BTreeMap<usize, Vec<(&Submission, bool)>> = BTreeMap::new();
-    let found = owners(&index, list, submissions, &mut linked.notes);
-    let groups: Vec<String> = list.people.iter().map(|person| normalize(&person.group)).collect();
-    let apart = doubtful_teams(&groups, &found, list, &mut linked.notes);
-    for (submission, found) in submissions.iter().zip(found) {
-        if found.is_empty() {
-            linked.unmatched.push(submission.id.clone());
+    let submitters = owners(&index, class_list, submissions, &mut matches.notes);
+    let groups: Vec<String> = class_list.people.iter().map(|person| normalize(&person.group)).collect();
+    let doubtful = doubtful_teams(&groups, &submitters, class_list, &mut matches.notes);
+    for (submission, submitters) in submissions.iter().zip(submitters) {
+        if submitters.is_empty() {
+            matches.unmatched.push(submission.id.clone());
         }
-        let mut owners = found.clone();
-        let own: BTreeSet<&String> = owners.iter().map(|at| &groups[*at]).collect();
-        let is_shared = |group: &String| !group.is_empty() && own.contains(group) && !apart.contains(group);
-        owners.extend((0..groups.len()).filter(|at| is_shared(&groups[*at])));
+        let mut owners = submitters.clone();
+        let owner_groups: BTreeSet<&String> = owners.iter().map(|index| &groups[*index]).collect();
+        let is_shared =
+            |group: &String| !group.is_empty() && owner_groups.contains(group) && !doubtful.contains(group);
+        owners.extend((0..groups.len()).filter(|index| is_shared(&groups[*index])));
         for owner in owners {
-            by_person.entry(owner).or_default().push((submission, found.contains(&owner)));
+            by_person.entry(owner).or_default().push((submission, submitters.contains(&owner)));
         }
     }
-    let mut told = BTreeSet::new();
-    for (at, person) in list.people.iter().enumerate() {
-        let mut all = by_person.remove(&at).unwrap_or_default();
-        all.sort_by_key(|(one, _)| (one.submitted_at, one.number, &one.id));
-        let mut last = all.pop();
-        if let (Some((newest, _)), false) = (last, all.is_empty()) {
-            let others: Vec<&str> = all.iter().map(|(one, _)| one.id.as_str()).collect();
-            let is_earlier = |(one, _): &(&Submission, bool)| match (one.submitted_at, newest.submitted_at) {
-                (Some(one), Some(newest)) => one < newest,
-                _ => 0 < one.number && one.number < newest.number,
+    let mut reported = BTreeSet::new();
+    for (index, person) in class_list.people.iter().enumerate() {
+        let mut candidates = by_person.remove(&index).unwrap_or_default();
+        candidates
+            .sort_by_key(|(submission, _)| (submission.submitted_at, submission.number, &submission.id));
+        let mut last = candidates.pop();
+        if let (Some((newest, _)), false) = (last, candidates.is_empty()) {
+            let others: Vec<&str> = candidates.iter().map(|(submission, _)| submission.id.as_str()).collect();
+            let is_earlier = |(submission, _): &(&Submission, bool)| match (
+                submission.submitted_at,
+                newest.submitted_at,
+            ) {
+                (Some(time), Some(newest)) => time < newest,
+                _ => 0 < submission.number && submission.number < newest.number,
             };
             let id = &newest.id;
-            let why = if all.iter().all(is_earlier) {
+            let reason = if candidates.iter().all(is_earlier) {
                 format!("{id} was submitted last, so it counts")
             } else {
-                let own = last.into_iter().chain(all.iter().rev().copied()).find(|(_, is_own)| *is_own);
-                last = own.or(last);
+                let own_submission =
+                    last.into_iter().chain(candidates.iter().rev().copied()).find(|(_, is_own)| *is_own);
+                last = own_submission.or(last);
                 format!(
                     "it is unclear which was submitted last. Students who submitted are graded on their own \
                      submission, and the rest on {id}"
                 )
             };
-            let sentence =
-                format!("{} and {id} belong to the same student or group: {why}.", others.join(", "));
+            let message =
+                format!("{} and {id} belong to the same student or group: {reason}.", others.join(", "));
             // One note is enough for a whole group.
-            if told.insert(sentence.clone()) {
-                linked.notes.push(sentence);
+            if reported.insert(message.clone()) {
+                matches.notes.push(message);
             }
         }
         let last = last.map(|(last, _)| last.id.clone());
-        linked.people.push(MatchedStudent { person: person.clone(), submission: last });
+        matches.people.push(MatchedStudent { person: person.clone(), submission: last });
     }
-    let nothing: Vec<String> = linked
+    let without_submission: Vec<String> = matches
         .people
         .iter()
-        .filter(|one| one.submission.is_none())
-        .map(|one| one.person.display_name())
+        .filter(|student| student.submission.is_none())
+        .map(|student| student.person.display_name())
         .collect();
-    if !nothing.is_empty() {
-        linked.notes.push(format!("No submission from {}.", nothing.join(", ")));
+    if !without_submission.is_empty() {
+        matches.notes.push(format!("No submission from {}.", without_submission.join(", ")));
     }
-    if !linked.unmatched.is_empty() {
-        linked.notes.push(format!(
+    if !matches.unmatched.is_empty() {
+        matches.notes.push(format!(
             "Submissions that do not match anyone in the class list: {}.",
-            linked.unmatched.join(", ")
+            matches.unmatched.join(", ")
         ));
     }
-    linked
+    matches
 }
 
 /// Returns the groups that may not be teams: a platform's placeholder for "no group", or a lab section. Their members
@@ -104,137 +110,149 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClas
 fn doubtful_teams(
     groups: &[String],
     owners: &[BTreeSet<usize>],
-    list: &ClassList,
+    class_list: &ClassList,
     notes: &mut Vec<String>,
 ) -> BTreeSet<String> {
     /// The instructor must check groups that are larger than this or have too many separate submissions.
     const MAX_TEAM_MEMBERS: usize = 10;
     const MAX_SEPARATE_SUBMISSIONS: usize = 2;
-    let mut apart = BTreeSet::new();
-    let all: BTreeSet<&String> = groups.iter().filter(|group| !group.is_empty()).collect();
-    for group in all.into_iter().filter(|_| !list.teams_known) {
-        let members: Vec<usize> = (0..groups.len()).filter(|at| groups[*at] == *group).collect();
-        let own = members.iter().filter(|at| owners.iter().any(|owners| owners.iter().eq([*at]))).count();
-        if own > MAX_SEPARATE_SUBMISSIONS || (own > 0 && members.len() > MAX_TEAM_MEMBERS) {
-            let name = &list.people[members[0]].group;
+    let mut doubtful = BTreeSet::new();
+    let distinct_groups: BTreeSet<&String> = groups.iter().filter(|group| !group.is_empty()).collect();
+    for group in distinct_groups.into_iter().filter(|_| !class_list.teams_known) {
+        let members: Vec<usize> = (0..groups.len()).filter(|index| groups[*index] == *group).collect();
+        let separate_count =
+            members.iter().filter(|index| owners.iter().any(|owners| owners.iter().eq([*index]))).count();
+        if separate_count > MAX_SEPARATE_SUBMISSIONS
+            || (separate_count > 0 && members.len() > MAX_TEAM_MEMBERS)
+        {
+            let name = &class_list.people[members[0]].group;
             notes.push(format!(
-                "It is unclear whether `{name}` is a team: {own} of its {} members submitted separately. For now, \
+                "It is unclear whether `{name}` is a team: {separate_count} of its {} members submitted separately. For now, \
                  each of them is graded on their own submission. If it is a team, add `teams = \"{name}\"` to \
                  rubric.toml; if not, clear these cells in the class list.",
                 members.len()
             ));
-            apart.insert(group.clone());
+            doubtful.insert(group.clone());
         }
     }
-    apart
+    doubtful
 }
 
 /// Returns the actual submitters of each submission, excluding their other group members.
 fn owners(
     index: &Index,
-    list: &ClassList,
+    class_list: &ClassList,
     submissions: &[Submission],
     notes: &mut Vec<String>,
 ) -> Vec<BTreeSet<usize>> {
-    let whole = |submission: &Submission| {
+    let full_name = |submission: &Submission| {
         let has_prefix =
             matches!(submission.platform, Platform::Plain | Platform::GitHub | Platform::Blackboard);
-        submission.submitters.first().and_then(|who| who.identifiers.last()).filter(|_| has_prefix).cloned()
+        submission
+            .submitters
+            .first()
+            .and_then(|identity| identity.identifiers.last())
+            .filter(|_| has_prefix)
+            .cloned()
     };
-    let names: Vec<String> = submissions.iter().filter_map(whole).collect();
-    let beginning = index.common_prefix(names.iter());
+    let names: Vec<String> = submissions.iter().filter_map(full_name).collect();
+    let prefix = index.common_prefix(names.iter());
     let after_prefix = |submission: &Submission| {
-        let login = normalize(&whole(submission)?).strip_prefix(beginning.as_ref()?)?.to_owned();
+        let login = normalize(&full_name(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
         index.by_id(&login).filter(|people| people.len() == 1).cloned()
     };
-    let mut all = Vec::new();
+    let mut all_owners = Vec::new();
     for submission in submissions {
         let mut owners = BTreeSet::new();
-        for who in &submission.submitters {
-            let found = index.find(submission.platform, who).and_then(|found| {
+        for identity in &submission.submitters {
+            let people = index.find(submission.platform, identity).and_then(|people| {
                 // A number in a student-chosen file name is trusted only if the preceding name belongs to the same
                 // person.
-                let name = Identity { identifiers: who.identifiers.iter().take(1).cloned().collect() };
+                let name = Identity { identifiers: identity.identifiers.iter().take(1).cloned().collect() };
                 let is_known = !submission.may_be_forged
-                    || index.find(submission.platform, &name).as_ref() == Ok(&found);
-                if is_known { Ok(found) } else { Err(found) }
+                    || index.find(submission.platform, &name).as_ref() == Ok(&people);
+                if is_known { Ok(people) } else { Err(people) }
             });
-            let found = found.or_else(|candidates| after_prefix(submission).ok_or(candidates));
-            match found {
-                Ok(found) => owners.extend(found),
+            let people = people.or_else(|candidates| after_prefix(submission).ok_or(candidates));
+            match people {
+                Ok(people) => owners.extend(people),
                 Err(candidates) => {
                     let names: Vec<String> =
-                        candidates.iter().map(|at| list.people[*at].display_name()).collect();
+                        candidates.iter().map(|index| class_list.people[*index].display_name()).collect();
                     notes.push(format!(
                         "{} may belong to {}, so it does not count yet. To assign it, enter `{}` in the \
                          student's `login` column.",
                         submission.id,
                         names.join(" or "),
-                        who.identifiers.first().unwrap_or(&submission.id)
+                        identity.identifiers.first().unwrap_or(&submission.id)
                     ));
                 }
             }
         }
-        all.push(owners);
+        all_owners.push(owners);
     }
-    unassign_namesakes(index, list, submissions, &mut all, notes);
-    all
+    unassign_namesakes(index, class_list, submissions, &mut all_owners, notes);
+    all_owners
 }
 
 /// Unassigns submissions whose owner is ambiguous because two people share a name. Platforms tell such people apart by
 /// number, but the class list may contain only one of them.
 fn unassign_namesakes(
     index: &Index,
-    list: &ClassList,
+    class_list: &ClassList,
     submissions: &[Submission],
     owners: &mut [BTreeSet<usize>],
     notes: &mut Vec<String>,
 ) {
-    let number = |at: &usize| match (submissions[*at].platform, &submissions[*at].submitters[..]) {
-        (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [who]) => who.identifiers.get(1),
+    let number = |index: &usize| match (submissions[*index].platform, &submissions[*index].submitters[..]) {
+        (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [identity]) => {
+            identity.identifiers.get(1)
+        }
         _ => None,
     };
-    for (person, about) in list.people.iter().enumerate() {
-        let claims: Vec<usize> =
-            (0..owners.len()).filter(|at| owners[*at].iter().eq([&person]) && number(at).is_some()).collect();
-        let is_sure = |at: &usize| number(at).and_then(|number| index.by_id(number)).is_some();
-        let (sure, others): (Vec<usize>, Vec<usize>) = claims.into_iter().partition(is_sure);
-        if others.is_empty() || sure.len() + others.len() < 2 {
+    for (person, entry) in class_list.people.iter().enumerate() {
+        let claims: Vec<usize> = (0..owners.len())
+            .filter(|index| owners[*index].iter().eq([&person]) && number(index).is_some())
+            .collect();
+        let is_confirmed =
+            |position: &usize| number(position).and_then(|number| index.by_id(number)).is_some();
+        let (confirmed, others): (Vec<usize>, Vec<usize>) = claims.into_iter().partition(is_confirmed);
+        if others.is_empty() || confirmed.len() + others.len() < 2 {
             continue;
         }
-        let ids: Vec<&str> = others.iter().map(|at| submissions[*at].id.as_str()).collect();
+        let ids: Vec<&str> = others.iter().map(|index| submissions[*index].id.as_str()).collect();
         let example = number(&others[0]).map_or("", String::as_str);
         notes.push(format!(
             "{} may belong to {} or to another person with the same name, so it does not count yet. To \
              assign it, enter the platform's number, for example `{example}`, in the student's `login` \
              column.",
             ids.join(" and "),
-            about.display_name()
+            entry.display_name()
         ));
-        for at in others {
-            owners[at].remove(&person);
+        for index in others {
+            owners[index].remove(&person);
         }
     }
 }
 
 fn link_without_list(submissions: &[Submission]) -> MatchedClass {
     let people = submissions.iter().flat_map(|submission| {
-        let member = |(number, who): (usize, &Identity)| {
-            let word = |wanted: fn(&&String) -> bool| {
-                who.identifiers.iter().find(wanted).cloned().unwrap_or_default()
+        let member = |(number, identity): (usize, &Identity)| {
+            let word = |predicate: fn(&&String) -> bool| {
+                identity.identifiers.iter().find(predicate).cloned().unwrap_or_default()
             };
             let email = word(|word| word.contains('@'));
             let name = word(|word| word.contains(' '));
             // The submission's ID is derived from the first member of a group.
             let other = email.split('@').next().filter(|login| !login.is_empty()).unwrap_or(&name).to_owned();
-            let is_free = !other.is_empty() && submissions.iter().all(|one| one.id != other);
+            let is_free = !other.is_empty() && submissions.iter().all(|submission| submission.id != other);
             let id = match number {
                 0 => submission.id.clone(),
                 _ if is_free => other,
                 _ => format!("{}-{}", submission.id, number + 1),
             };
             // Canvas uses the same number in its gradebook. Moodle's number is only valid for this assignment.
-            let numbers = who.identifiers.iter().skip(1);
+            let numbers = identity.identifiers.iter().skip(1);
             let is_known = submission.platform == Platform::Canvas && !submission.may_be_forged;
             let numbers = numbers.filter(|_| is_known);
             MatchedStudent {

@@ -39,7 +39,7 @@ fn read(path: &Path) -> Result<(String, String), String> {
     let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     match tracecheck::text::read(path) {
         Ok(text) => Ok((text, name)),
-        Err(why) if why.kind() == std::io::ErrorKind::InvalidData => Err(format!("{name}, {why}")),
-        Err(why) => Err(format!("cannot read {}: {why}", path.display())),
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Err(format!("{name}, {error}")),
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
     }
 }

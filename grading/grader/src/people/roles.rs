@@ -45,10 +45,10 @@ const STAFF: [&str; 33] = [
 pub(super) fn is_student(role: &str) -> Option<bool> {
     let roles: Vec<String> =
         role.split([',', ';', '/', '|']).map(fuzzy_key).filter(|role| !role.is_empty()).collect();
-    let is_any = |known: &[&str]| roles.iter().any(|role| known.contains(&role.as_str()));
+    let has_any_role = |known_roles: &[&str]| roles.iter().any(|role| known_roles.contains(&role.as_str()));
     match () {
-        () if roles.is_empty() || is_any(&STUDENTS) => Some(true),
-        () if is_any(&STAFF) => Some(false),
+        () if roles.is_empty() || has_any_role(&STUDENTS) => Some(true),
+        () if has_any_role(&STAFF) => Some(false),
         () => None,
     }
 }

@@ -30,13 +30,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Tests may have been renamed since a rubric was stored.
-fn current_points<'de, D: Deserializer<'de>>(stored: D) -> Result<BTreeMap<String, f64>, D::Error> {
-    let points = BTreeMap::<String, f64>::deserialize(stored)?;
+fn current_points<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, f64>, D::Error> {
+    let points = BTreeMap::<String, f64>::deserialize(deserializer)?;
     Ok(points.iter().map(|(name, points)| (current_name(name).to_owned(), *points)).collect())
 }
 
-fn current_names<'de, D: Deserializer<'de>>(stored: D) -> Result<BTreeSet<String>, D::Error> {
-    Ok(Vec::<String>::deserialize(stored)?.iter().map(|name| current_name(name).to_owned()).collect())
+fn current_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeSet<String>, D::Error> {
+    Ok(Vec::<String>::deserialize(deserializer)?.iter().map(|name| current_name(name).to_owned()).collect())
 }
 
 /// A course's grading rules. Unspecified settings keep their defaults.
@@ -99,14 +99,14 @@ impl Rubric {
 /// Distributes a part's points among the tests that have no explicit value, in proportion to their default points. Each
 /// share is a multiple of 0.01, and the shares add up exactly.
 pub(super) fn distribute_points(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
-    let all: u32 = tests.iter().map(|test| test.points).sum();
+    let total: u32 = tests.iter().map(|test| test.points).sum();
     let hundredths = (points * 100.0).round();
     let mut before = 0;
-    let up_to = |count: u32| (hundredths * f64::from(count) / f64::from(all.max(1))).round();
+    let hundredths_for = |count: u32| (hundredths * f64::from(count) / f64::from(total.max(1))).round();
     let share = |test: &&Listed| {
-        let from = up_to(before);
+        let from = hundredths_for(before);
         before += test.points;
-        (test.name.clone(), (up_to(before) - from) / 100.0)
+        (test.name.clone(), (hundredths_for(before) - from) / 100.0)
     };
     tests.iter().map(share).collect()
 }

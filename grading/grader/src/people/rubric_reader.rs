@@ -2,7 +2,7 @@
 
 use super::Rubric;
 use super::rubric::distribute_points;
-use crate::dates::{self, DateError, Written};
+use crate::dates::{self, DateError, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
 use jiff::tz::TimeZone;
@@ -44,7 +44,7 @@ impl Rubric {
     /// write instead.
     pub fn load(path: &Path, known_tests: &[Listed]) -> Result<Rubric, String> {
         let (text, name) = super::read(path)?;
-        let mut rubric = Rubric::parse(&text, known_tests).map_err(|why| format!("{name}, {why}"))?;
+        let mut rubric = Rubric::parse(&text, known_tests).map_err(|error| format!("{name}, {error}"))?;
         rubric.notes.iter_mut().for_each(|note| *note = format!("{name}, {note}"));
         Ok(rubric)
     }
@@ -59,25 +59,25 @@ impl Rubric {
 }
 
 fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
-    let at_line = |SettingError(place, why)| {
-        let before = place.and_then(|place| text.get(..place.start)).unwrap_or_default();
-        format!("line {}: {why}", 1 + before.matches('\n').count())
+    let with_line_number = |SettingError(span, reason)| {
+        let before = span.and_then(|span| text.get(..span.start)).unwrap_or_default();
+        format!("line {}: {reason}", 1 + before.matches('\n').count())
     };
     // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
     let text = &text.replace('\u{a0}', " ");
     let document = Document::parse(text.as_str()).map_err(|error| {
         let cause = error.message().lines().collect::<Vec<_>>().join(", ");
         let message = format!("invalid TOML ({cause}). Write settings in the form `seeds = 100`");
-        at_line(SettingError(error.span(), message))
+        with_line_number(SettingError(error.span(), message))
     })?;
     let mut rubric = Rubric::default();
     let names = Names::new(tests);
     // The time zone applies to all deadlines, wherever it is in the file.
     if let Some(item) = document.get("zone") {
-        rubric.zone = Some(parse_zone(item).map_err(at_line)?);
+        rubric.zone = Some(parse_zone(item).map_err(with_line_number)?);
     }
     for (key, item) in document.as_table() {
-        read_setting(&mut rubric, key, item, document.as_table(), &names).map_err(at_line)?;
+        read_setting(&mut rubric, key, item, document.as_table(), &names).map_err(with_line_number)?;
     }
     Ok(rubric)
 }
@@ -97,7 +97,7 @@ fn read_setting(
             let text = item.as_str().ok_or_else(|| {
                 invalid_value(item, "expected a string, for example `late = \"10% a day\"`")
             })?;
-            rubric.late = Some(text.parse().map_err(|why| SettingError(item.span(), why))?);
+            rubric.late = Some(text.parse().map_err(|error| SettingError(item.span(), error))?);
         }
         "late-days" => rubric.late_days = Some(parse_count(item, "late-days", 4)?),
         "teams" => {
@@ -111,13 +111,13 @@ fn read_setting(
         "points" => read_points(rubric, item, names)?,
         "limits" => read_limits(rubric, item)?,
         _ => {
-            let place = table.key(key).and_then(toml_edit::Key::span).or_else(|| item.span());
+            let span = table.key(key).and_then(toml_edit::Key::span).or_else(|| item.span());
             // A test or part at the top level means that `[points]` is missing.
             if names.tests(key, None).is_ok() {
                 let message = format!("`{key}` mustbe in a table: write `[points]` aboveit");
-                return Err(SettingError(place, message));
+                return Err(SettingError(span, message));
             }
-            return Err(unknown_name("setting", key, &SETTINGS.map(str::to_owned), place));
+            return Err(unknown_name("setting", key, &SETTINGS.map(str::to_owned), span));
         }
     }
     Ok(())
@@ -173,8 +173,9 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
     let table = item.as_table_like().ok_or_else(|| invalid_value(item, expected))?;
     let mut parts = Vec::new();
     for (name, item) in table.iter() {
-        let typed = || item.as_str()?.trim().parse().ok();
-        let number = item.as_float().or_else(|| item.as_integer().map(|number| number as f64)).or_else(typed);
+        let parse_string = || item.as_str()?.trim().parse().ok();
+        let number =
+            item.as_float().or_else(|| item.as_integer().map(|number| number as f64)).or_else(parse_string);
         let points = number.filter(|points| (0.0..=100_000.0).contains(points));
         let points = points.ok_or_else(|| {
             invalid_value(item, &format!("expected a number of points, for example `{name} = 10`"))
@@ -187,18 +188,19 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
         }
     }
     parts.sort_by_key(|(name, ..)| !names.is_part(name));
-    for (part, points, tests, place) in parts {
-        let (own, others): (Vec<&Listed>, Vec<&Listed>) =
+    for (part, points, tests, span) in parts {
+        let (explicit, others): (Vec<&Listed>, Vec<&Listed>) =
             tests.into_iter().partition(|test| rubric.points.contains_key(&test.name));
-        let taken: f64 = own.iter().map(|test| rubric.worth(test)).sum();
+        let assigned: f64 = explicit.iter().map(|test| rubric.worth(test)).sum();
         // Shares of a part are hundredths, whose sum is not exact.
-        let taken = (taken * 100.0).round() / 100.0;
-        if taken > points || (others.is_empty() && taken < points) {
-            let message =
-                format!("{part} isworth {points} points, but its tests add up to {taken}. Change one ofthem");
-            return Err(SettingError(place, message));
+        let assigned = (assigned * 100.0).round() / 100.0;
+        if assigned > points || (others.is_empty() && assigned < points) {
+            let message = format!(
+                "{part} isworth {points} points, but its tests add up to {assigned}. Change one ofthem"
+            );
+            return Err(SettingError(span, message));
         }
-        rubric.points.extend(distribute_points(points - taken, &others));
+        rubric.points.extend(distribute_points(points - assigned, &others));
     }
     Ok(())
 }
@@ -220,17 +222,17 @@ impl<'a> Names<'a> {
     }
 
     /// Returns all tests of a lab or a part, or the test with this name.
-    fn tests(&self, name: &str, place: Option<Range<usize>>) -> ParseResult<Vec<&'a Listed>> {
-        let found: Vec<&Listed> = self
+    fn tests(&self, name: &str, span: Option<Range<usize>>) -> ParseResult<Vec<&'a Listed>> {
+        let matches: Vec<&Listed> = self
             .tests
             .iter()
             .filter(|test| is_in(&test.part, name) || test.name == scenario::current_name(name))
             .collect();
-        if found.is_empty() {
+        if matches.is_empty() {
             let names = self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
-            return Err(unknown_name("part or test", name, &names.collect::<Vec<_>>(), place));
+            return Err(unknown_name("part or test", name, &names.collect::<Vec<_>>(), span));
         }
-        Ok(found)
+        Ok(matches)
     }
 }
 
@@ -239,26 +241,29 @@ fn is_in(part: &str, name: &str) -> bool {
     [part, lab(part)].contains(&fuzzy_key(name).as_str())
 }
 
-fn invalid_value(item: &Item, why: &str) -> SettingError {
-    SettingError(item.span(), why.to_owned())
+fn invalid_value(item: &Item, reason: &str) -> SettingError {
+    SettingError(item.span(), reason.to_owned())
 }
 
-fn unknown_name(what: &str, name: &str, known: &[String], place: Option<Range<usize>>) -> SettingError {
+fn unknown_name(kind: &str, name: &str, known_names: &[String], span: Option<Range<usize>>) -> SettingError {
     const MAX_LISTED: usize = 11;
-    let near = suggest::nearest(name, known);
-    let rest = match (near.is_empty(), known.len() > MAX_LISTED) {
-        (false, _) => format!("did you mean {}?", near.join(" or ")),
-        (true, false) => format!("expected one of {}", known.join(", ")),
+    let suggestions = suggest::nearest(name, known_names);
+    let rest = match (suggestions.is_empty(), known_names.len() > MAX_LISTED) {
+        (false, _) => format!("did you mean {}?", suggestions.join(" or ")),
+        (true, false) => format!("expected one of {}", known_names.join(", ")),
         (true, true) => "`cargo labs list` shows all names".to_owned(),
     };
-    SettingError(place, format!("unknown {what} `{name}`; {rest}"))
+    SettingError(span, format!("unknown {kind} `{name}`; {rest}"))
 }
 
-fn parse_count(item: &Item, what: &str, example: u64) -> ParseResult<u64> {
-    let typed = || item.as_str()?.trim().parse().ok();
-    let number =
-        item.as_integer().or_else(typed).and_then(|number| u64::try_from(number).ok()).filter(|one| *one > 0);
-    let expected = format!("expected a wholenumber of at least 1, for example `{what} = {example}`");
+fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResult<u64> {
+    let parse_string = || item.as_str()?.trim().parse().ok();
+    let number = item
+        .as_integer()
+        .or_else(parse_string)
+        .and_then(|number| u64::try_from(number).ok())
+        .filter(|number| *number > 0);
+    let expected = format!("expected a wholenumber of at least 1, for example `{setting} = {example}`");
     number.ok_or_else(|| invalid_value(item, &expected))
 }
 
@@ -273,10 +278,10 @@ fn parse_percentage(item: &Item) -> ParseResult<f64> {
 /// Parses the name of a time zone.
 fn parse_zone(item: &Item) -> ParseResult<String> {
     let name = item.as_str().map(str::trim).unwrap_or_default();
-    let known = TimeZone::get(name).map_err(|_| {
+    let zone = TimeZone::get(name).map_err(|_| {
         invalid_value(item, "unknown time zone; expected a name such as `zone = \"Europe/Berlin\"`")
     })?;
-    Ok(known.iana_name().unwrap_or(name).to_owned())
+    Ok(zone.iana_name().unwrap_or(name).to_owned())
 }
 
 /// Parses a deadline in its own time zone, falling back to the course's. If neither is set, the result is
@@ -287,8 +292,8 @@ fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
     let expected = "expected the date and time of a deadline, for example `2026-10-01T23:59:00`";
     let text = text.filter(|text| text.contains(':')).ok_or_else(|| invalid_value(item, expected))?;
     match dates::parse(&text, &zone) {
-        Ok(Written::Exact(time)) => Ok(time),
-        Ok(Written::Local(time)) => {
+        Ok(ParsedDate::Exact(time)) => Ok(time),
+        Ok(ParsedDate::Local(time)) => {
             if rubric.zone.is_none() && rubric.notes.is_empty() {
                 let name = zone.iana_name().unwrap_or("Europe/Berlin");
                 rubric.notes.push(format!(
@@ -299,7 +304,7 @@ fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
             Ok(time)
         }
         // A date without a time could mean the start or the end of the day.
-        Ok(Written::Day(_)) | Err(DateError::Invalid) => Err(invalid_value(item, expected)),
+        Ok(ParsedDate::Day(_)) | Err(DateError::Invalid) => Err(invalid_value(item, expected)),
         Err(cause) => Err(invalid_value(item, &format!("{expected}: {cause}"))),
     }
 }

@@ -70,15 +70,15 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
     let is_team =
         |name: &String| prefix.as_ref().is_none_or(|prefix| normalize(name).starts_with(prefix.as_str()));
     let mut questions = Vec::new();
-    let all: BTreeSet<String> = people.iter().flat_map(|person| split(&person.group)).collect();
-    if let (Some(teams), false, false) = (teams, all.is_empty(), all.iter().any(is_team)) {
+    let all_groups: BTreeSet<String> = people.iter().flat_map(|person| split(&person.group)).collect();
+    if let (Some(teams), false, false) = (teams, all_groups.is_empty(), all_groups.iter().any(is_team)) {
         questions.push(format!(
             "no group name starts with `{teams}`, the value of `teams` in rubric.toml, so no submissions \
              are shared. The groups are {}",
-            all.iter().take(5).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+            all_groups.iter().take(5).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
         ));
     }
-    let mut unclear: Option<(String, Vec<String>)> = None;
+    let mut ambiguous: Option<(String, Vec<String>)> = None;
     let mut count = 0;
     for person in people {
         let mut groups = split(&person.group);
@@ -89,11 +89,11 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
         groups.dedup_by_key(|name| normalize(name));
         if groups.len() > 1 {
             count += 1;
-            unclear.get_or_insert((person.display_name(), groups.clone()));
+            ambiguous.get_or_insert((person.display_name(), groups.clone()));
         }
-        person.group = if let [only] = &groups[..] { only.clone() } else { String::new() };
+        person.group = if let [team] = &groups[..] { team.clone() } else { String::new() };
     }
-    if let Some((who, groups)) = unclear {
+    if let Some((name, groups)) = ambiguous {
         let example = groups.last().map_or("Team", |name| name.split([' ', '-', '_']).next().unwrap_or(name));
         let others = match count {
             1 => String::new(),
@@ -101,7 +101,7 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
             _ => format!(", and {} other students are in several groups, too", count - 1),
         };
         questions.push(format!(
-            "it is unclear which groups are teams: {who} is in {}{others}. Until this is specified, these students \
+            "it is unclear which groups are teams: {name} is in {}{others}. Until this is specified, these students \
              do not share submissions. Add the team name prefix to rubric.toml, for example `teams = \"{example}\"`",
             groups.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" and ")
         ));
@@ -111,28 +111,22 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
 
 /// Returns a warning about groups whose names differ only in punctuation and spaces.
 pub(super) fn similar_names_note(people: &[Person]) -> Option<String> {
-    let plain = |name: &str| -> String {
-        normalize(name)
-            .chars()
-            .filter(|letter| !letter.is_whitespace() && !"-_.:#".contains(*letter))
-            .collect()
+    let without_punctuation = |name: &str| -> String {
+        normalize(name).chars().filter(|ch| !ch.is_whitespace() && !"-_.:#".contains(*ch)).collect()
     };
     let mut spellings: BTreeMap<String, BTreeMap<String, &str>> = BTreeMap::new();
     for group in people.iter().map(|person| person.group.as_str()).filter(|group| !group.is_empty()) {
-        spellings.entry(plain(group)).or_default().entry(normalize(group)).or_insert(group);
+        spellings.entry(without_punctuation(group)).or_default().entry(normalize(group)).or_insert(group);
     }
     let numbers = |name: &str| -> Vec<String> {
-        name.split(|letter: char| !letter.is_numeric())
-            .filter(|part| !part.is_empty())
-            .map(str::to_owned)
-            .collect()
+        name.split(|ch: char| !ch.is_numeric()).filter(|part| !part.is_empty()).map(str::to_owned).collect()
     };
-    let alike = spellings.values().find(|names| {
-        let mut all = names.values().map(|name| numbers(name));
-        let first = all.next();
-        names.len() > 1 && all.all(|other| Some(other) == first)
+    let similar_names = spellings.values().find(|names| {
+        let mut group_numbers = names.values().map(|name| numbers(name));
+        let first = group_numbers.next();
+        names.len() > 1 && group_numbers.all(|other| Some(other) == first)
     })?;
-    let names: Vec<String> = alike.values().map(|name| format!("`{name}`")).collect();
+    let names: Vec<String> = similar_names.values().map(|name| format!("`{name}`")).collect();
     Some(format!(
         "{} are treated as different groups. If they are the same group, spell the name consistently",
         names.join(" and ")

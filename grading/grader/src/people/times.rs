@@ -2,7 +2,7 @@
 
 use super::class_list::Table;
 use super::{Index, MatchedClass, Person, cells};
-use crate::dates::{self, Written};
+use crate::dates::{self, ParsedDate};
 use crate::intake::{Submission, TimeSource};
 use crate::naming::fuzzy_key;
 use jiff::Timestamp;
@@ -57,38 +57,37 @@ impl Times {
         let column =
             TITLES.iter().find_map(|title| table.titles.iter().position(|cell| fuzzy_key(cell) == *title));
         let column = column.ok_or(" has no column with the times. Name that column `submission time`")?;
-        let mut list = Times::default();
+        let mut times = Times::default();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
             let cell = cells::clean(row.get(column).unwrap_or_default());
             let person = table.person(row).map_err(|error| format!(", line {line}: {error}"))?;
-            let Some(mut person) = person.filter(|_| cell.contains(|letter: char| letter.is_ascii_digit()))
-            else {
+            let Some(mut person) = person.filter(|_| cell.contains(|ch: char| ch.is_ascii_digit())) else {
                 continue;
             };
             let invalid = |cause: &dyn std::fmt::Display| {
                 format!(", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59")
             };
             let time = match dates::parse(&cell, zone).map_err(|error| invalid(&error))? {
-                Written::Local(time) | Written::Exact(time) => time,
-                Written::Day(_) => return Err(invalid(&"the time of day is missing")),
+                ParsedDate::Local(time) | ParsedDate::Exact(time) => time,
+                ParsedDate::Day(_) => return Err(invalid(&"the time of day is missing")),
             };
             // Moodle writes `Participant 4711`, and puts the number into the name of the folder.
             let number =
                 ["Participant", "Teilnehmer/in"].iter().find_map(|word| person.id.strip_prefix(word));
             person.other_ids.extend(number.map(|number| number.trim().to_owned()));
-            match list.people.iter().position(|known| known.id.eq_ignore_ascii_case(&person.id)) {
-                Some(known) => {
-                    list.times[known] = list.times[known].max(time);
-                    list.repeated.insert(person.id);
+            match times.people.iter().position(|other| other.id.eq_ignore_ascii_case(&person.id)) {
+                Some(index) => {
+                    times.times[index] = times.times[index].max(time);
+                    times.repeated.insert(person.id);
                 }
                 None => {
-                    list.people.push(person);
-                    list.times.push(time);
+                    times.people.push(person);
+                    times.times.push(time);
                 }
             }
         }
-        Ok(list)
+        Ok(times)
     }
 
     /// Gives the submissions their times. A team's submission gets the latest time of its members. Returns notes.
@@ -97,18 +96,20 @@ impl Times {
         let mut unused: BTreeSet<usize> = (0..self.people.len()).collect();
         for submission in submissions {
             let submitters = submission.submitters.iter().filter(|_| !submission.may_be_forged);
-            let mut rows: BTreeSet<usize> =
-                submitters.filter_map(|who| index.find(submission.platform, who).ok()).flatten().collect();
+            let mut rows: BTreeSet<usize> = submitters
+                .filter_map(|identity| index.find(submission.platform, identity).ok())
+                .flatten()
+                .collect();
             // The list may know students by an ID that only the class list connects with the submission.
             for owner in class.people.iter().filter(|owner| owner.submission.as_ref() == Some(&submission.id))
             {
                 let Person { id, email, name, other_ids, .. } = &owner.person;
-                let mut found = [id, email]
+                let mut candidates = [id, email]
                     .into_iter()
                     .chain(other_ids)
                     .chain([name])
                     .map(|word| index.resolve_name(word));
-                rows.extend(found.find(|people| people.len() == 1).unwrap_or_default());
+                rows.extend(candidates.find(|people| people.len() == 1).unwrap_or_default());
             }
             if let Some(time) = rows.iter().map(|row| self.times[*row]).max() {
                 submission.set_time(time, TimeSource::List);
@@ -122,8 +123,8 @@ impl Times {
             ("has several attempts, of which the latest counts, for", repeated),
         ]
         .into_iter()
-        .filter(|(_, who)| !who.is_empty())
-        .map(|(what, who)| format!("The list of times {what} {}.", who.join(", ")))
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(problem, names)| format!("The list of times {problem} {}.", names.join(", ")))
         .collect()
     }
 }

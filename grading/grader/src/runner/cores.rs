@@ -31,9 +31,9 @@ impl CoresProcess {
             purpose: Purpose::Run,
         });
         command.args(["--raftlab", "cores"]).arg(&socket).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = command
-            .spawn()
-            .map_err(|why| CliError::failed(format!("cannot start {}: {why}", program.path().display())))?;
+        let process = command.spawn().map_err(|error| {
+            CliError::failed(format!("cannot start {}: {error}", program.path().display()))
+        })?;
         Ok(CoresProcess { process, socket })
     }
 

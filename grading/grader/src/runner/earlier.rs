@@ -6,7 +6,7 @@
 use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
 use crate::grades::record::{PartResult, Points, Status, Student};
-use crate::intake::{Submitted, TimeSource};
+use crate::intake::{SubmissionTime, TimeSource};
 use crate::people::{Rubric, add_days, days_late};
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,29 +35,29 @@ impl<'a> Deadlines<'a> {
     }
 
     /// Selects from the versions in each line of development, oldest first. `newest` is when the submission was handed in.
-    fn candidates(&self, lines: &[Vec<Submitted>], newest: Timestamp) -> Vec<Submitted> {
+    fn candidates(&self, lines: &[Vec<SubmissionTime>], newest: Timestamp) -> Vec<SubmissionTime> {
         let zone = self.rubric.time_zone();
         let last_day =
             if self.rubric.late.is_some() { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
-        let mut found = Vec::new();
+        let mut candidates = Vec::new();
         for due in &self.due {
             for end in
                 (0..=last_day).map(|days| add_days(&zone, *due, days as f64)).take_while(|end| *end < newest)
             {
                 // Of commits from the same second, git lists the newest first.
-                let last = |line: &Vec<Submitted>| {
+                let last = |line: &Vec<SubmissionTime>| {
                     line.iter()
                         .rev()
                         .filter(|version| version.time <= end)
                         .max_by_key(|version| version.time)
                         .cloned()
                 };
-                found.extend(lines.iter().filter_map(last));
+                candidates.extend(lines.iter().filter_map(last));
             }
         }
-        found.sort_by(|one, other| (one.time, &one.commit).cmp(&(other.time, &other.commit)));
-        found.dedup();
-        found
+        candidates.sort_by(|left, other| (left.time, &left.commit).cmp(&(other.time, &other.commit)));
+        candidates.dedup();
+        candidates
     }
 
     /// Whether a version from this time can matter, given the results of an even earlier one and of the newest one.
@@ -67,9 +67,9 @@ impl<'a> Deadlines<'a> {
         (earlier_time, earlier): (Timestamp, &PartResult),
         newest: &PartResult,
     ) -> bool {
-        let mut alone = Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
-        alone.apply_rubric(self.rubric);
-        let Points { points, most, .. } = alone.points("");
+        let mut student = Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
+        student.apply_rubric(self.rubric);
+        let Points { points, max, .. } = student.points("");
         let statuses =
             |result: &PartResult| result.results.iter().map(|test| test.status).collect::<Vec<_>>();
         // If all work since the deadline has changed nothing, assume that part of it has not either. That is only assumed
@@ -82,10 +82,10 @@ impl<'a> Deadlines<'a> {
             let days = due
                 .map_or(0, |due| days_late(&self.rubric.time_zone(), *due, time))
                 .saturating_sub(free_days);
-            self.rubric.late.map_or(points, |rule| rule.apply_days(points, most, days))
+            self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
         };
-        let at_best = after_penalty(most, self.due.last(), time, self.budget);
-        !is_unchanged && points < most && at_best > after_penalty(points, self.due.first(), earlier_time, 0)
+        let best_case = after_penalty(max, self.due.last(), time, self.budget);
+        !is_unchanged && points < max && best_case > after_penalty(points, self.due.first(), earlier_time, 0)
     }
 }
 
@@ -98,13 +98,13 @@ pub fn grade_versions<E>(
     rubric: &Rubric,
     members: &[Member],
     newest: &Attempt,
-    lines: &[Vec<Submitted>],
-    mut grade: impl FnMut(&Submitted, &[String]) -> Result<Option<Student>, E>,
+    lines: &[Vec<SubmissionTime>],
+    mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
 ) -> Result<Vec<Attempt>, E> {
     let Student { id, parts: results } = &newest.results;
     let deadlines = |part: &String| Some((part.clone(), Deadlines::new(rubric, members, id, part)?));
     let deadlines: BTreeMap<String, Deadlines<'_>> = results.keys().filter_map(deadlines).collect();
-    let mut versions: BTreeMap<_, (Submitted, Vec<String>)> = BTreeMap::new();
+    let mut versions: BTreeMap<_, (SubmissionTime, Vec<String>)> = BTreeMap::new();
     for (part, deadlines) in &deadlines {
         for version in deadlines.candidates(lines, newest.submitted.time) {
             let key = (version.time, version.commit.clone());
@@ -129,7 +129,7 @@ pub fn grade_versions<E>(
 
 /// Whether an attempt from an earlier run is still an earlier version of this submission, with a time as reliable as its
 /// own. `has_same_files` is whether the two are identical.
-pub(super) fn still_applies(stored: &Attempt, newest: &Submitted, has_same_files: bool) -> bool {
+pub(super) fn still_applies(stored: &Attempt, newest: &SubmissionTime, has_same_files: bool) -> bool {
     let is_overruled = stored.submitted.source == TimeSource::Commit && newest.source != TimeSource::Commit;
     let is_corrected = newest.source == TimeSource::List && has_same_files;
     stored.submitted.time < newest.time && !is_overruled && !is_corrected

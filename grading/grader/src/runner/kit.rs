@@ -33,7 +33,7 @@ pub struct Kit {
     /// The source of the program [`CORES`], which is added to the starter.
     pub cores: Files,
     /// The files that students write, by part.
-    pub list: StudentFiles,
+    pub student_files: StudentFiles,
     /// The solution's version of these files; empty in a bundle.
     pub reference: Files,
     /// A hash of everything that affects a run, except student code.
@@ -63,11 +63,12 @@ impl Kit {
         };
         let starter = starter.map_err(CliError::usage)?;
         let cores = files::read(root, [CORES.to_owned()]).map_err(CliError::failed)?;
-        let list = StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
-        let own = list.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
-        let reference = files::read(root, own).map_err(CliError::failed)?;
+        let student_files =
+            StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
+        let paths = student_files.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
+        let reference = files::read(root, paths).map_err(CliError::failed)?;
         let version = fingerprint::code(&starter).map_err(CliError::failed)?;
-        Ok(Kit { root: root.to_owned(), starter, cores, list, reference, version })
+        Ok(Kit { root: root.to_owned(), starter, cores, student_files, reference, version })
     }
 
     /// Returns the kit to use for these files: this kit, or its open-style version if the submission has a
@@ -78,42 +79,43 @@ impl Kit {
     pub fn for_files(&self, files: &Files) -> Result<Kit, CliError> {
         let mut kit = self.clone();
         if files.contains_key(OWN_CORE) {
-            kit.list = starter::open::convert(&mut kit.starter).map_err(CliError::failed)?;
+            kit.student_files = starter::open::convert(&mut kit.starter).map_err(CliError::failed)?;
         }
         Ok(kit)
     }
 
     /// Returns the starter's version of the files that students write.
     pub(crate) fn stubs(&self) -> Files {
-        let stubs = self.list.files().into_iter().filter_map(|path| self.starter.get_key_value(path));
+        let stubs =
+            self.student_files.files().into_iter().filter_map(|path| self.starter.get_key_value(path));
         stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect()
     }
 
     /// Returns the files needed by this part's tests: the part's own files and those of the earlier parts it depends
     /// on.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {
-        let upto = self.list.position(lab).map_or(0, |position| position + 1);
-        let parts = &self.list.parts[..upto];
+        let count = self.student_files.position(lab).map_or(0, |position| position + 1);
+        let parts = &self.student_files.parts[..count];
         let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
-        let own = parts.last().into_iter().flat_map(own_files);
-        let needs_only_raft = own.clone().all(|file| is_raft(&file));
-        let mut all: Vec<&str> = parts.iter().flat_map(own_files).collect();
-        all.retain(|file| {
+        let part_files = parts.last().into_iter().flat_map(own_files);
+        let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
+        let mut required: Vec<&str> = parts.iter().flat_map(own_files).collect();
+        required.retain(|file| {
             (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
         });
-        all.sort_unstable();
-        all.dedup();
-        all
+        required.sort_unstable();
+        required.dedup();
+        required
     }
 
     /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no other part's files.
     pub fn project_of(&self, lab: &str) -> Option<&str> {
-        own_files(self.list.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
+        own_files(self.student_files.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
     }
 
     /// Returns the packages in `labs/projects` that have parts.
     pub fn projects(&self) -> std::collections::BTreeSet<&str> {
-        self.list.files().into_iter().filter_map(project_of_file).collect()
+        self.student_files.files().into_iter().filter_map(project_of_file).collect()
     }
 
     /// Returns whether this part depends only on Raft's files.
@@ -127,9 +129,11 @@ impl Kit {
     /// Returns an error if the part is unknown.
     pub fn released_raft(&self, solved: Option<&str>) -> Result<Files, CliError> {
         let Some(last) = solved else { return Ok(Files::new()) };
-        let last = self.list.position(last).map_err(CliError::usage)?;
-        let files =
-            self.list.parts[..=last].iter().flat_map(own_files).filter(|file| file.starts_with(RAFT_DIR));
+        let last = self.student_files.position(last).map_err(CliError::usage)?;
+        let files = self.student_files.parts[..=last]
+            .iter()
+            .flat_map(own_files)
+            .filter(|file| file.starts_with(RAFT_DIR));
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
@@ -137,9 +141,9 @@ impl Kit {
     /// Describes the first item required by the kit that is missing from a student's file.
     pub fn missing_item(&self, path: &str, text: &str) -> Option<String> {
         let stub = String::from_utf8_lossy(self.starter.get(path)?).into_owned();
-        let wanted = signatures::interface(&stub).ok()?;
-        let given = signatures::interface(text).ok()?;
-        signatures::missing(&wanted, &given).into_iter().next()
+        let required = signatures::interface(&stub).ok()?;
+        let actual = signatures::interface(text).ok()?;
+        signatures::missing(&required, &actual).into_iter().next()
     }
 }
 

@@ -25,7 +25,8 @@ pub type PartConditions = (String, GradingConditions, CourseLimits);
 #[derive(Default, Serialize, Deserialize)]
 struct ReferenceRecord {
     /// The conditions under which it passed.
-    all: Vec<PartConditions>,
+    #[serde(rename = "all")]
+    conditions: Vec<PartConditions>,
     /// The running time of each test.
     times: ReferenceTimes,
 }
@@ -38,7 +39,7 @@ pub struct KitArtifacts {
     /// The lab 2 test program, built from the starter. It never calls its own core.
     pub judge: Binary,
     /// All graded tests, in course order.
-    pub listed: Vec<Listed>,
+    pub listed_tests: Vec<Listed>,
 }
 
 impl KitArtifacts {
@@ -52,36 +53,37 @@ impl KitArtifacts {
     /// # Errors
     /// Returns an error if the starter does not compile or a file cannot be written.
     pub fn load_or_build(kit: &Kit, workshop: &Workshop) -> Result<KitArtifacts, CliError> {
-        let place = kit.root.join(KITS_DIR).join(&kit.version);
-        let passed = place.join(format!("{}-passed.json", hash(&kit.reference)));
-        let judge = Binary::at(place.join(JUDGE), place.clone());
+        let folder = kit.root.join(KITS_DIR).join(&kit.version);
+        let passed = folder.join(format!("{}-passed.json", hash(&kit.reference)));
+        let judge = Binary::at(folder.join(JUDGE), folder.clone());
         let tests =
-            std::fs::read(place.join(TESTS)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        if let Some(listed) = tests.filter(|_| judge.path().is_file()) {
-            return Ok(KitArtifacts { record_path: passed, judge, listed });
+            std::fs::read(folder.join(TESTS)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        if let Some(listed_tests) = tests.filter(|_| judge.path().is_file()) {
+            return Ok(KitArtifacts { record_path: passed, judge, listed_tests });
         }
-        let unwritable =
-            |why: std::io::Error| CliError::failed(format!("cannot write {}: {why}", place.display()));
-        std::fs::create_dir_all(&place).map_err(unwritable)?;
-        let mut listed = Vec::new();
+        let write_error =
+            |error: std::io::Error| CliError::failed(format!("cannot write {}: {error}", folder.display()));
+        std::fs::create_dir_all(&folder).map_err(write_error)?;
+        let mut listed_tests = Vec::new();
         // Building the service tests here saves time for the first submission.
         let projects = kit.projects().into_iter().map(Product::Project);
         for product in [crate::runner::workshop::JUDGE, SERVICE].into_iter().chain(projects) {
-            let built = workshop.build(kit, &Files::new(), product)?;
-            if let Some(why) = built.stopped {
-                return Err(CliError::failed(format!("cannot build the kit: {why}")));
+            let build = workshop.build(kit, &Files::new(), product)?;
+            if let Some(reason) = build.abort_reason {
+                return Err(CliError::failed(format!("cannot build the kit: {reason}")));
             }
-            for program in built.programs {
-                listed.extend(program.list()?);
+            for program in build.programs {
+                listed_tests.extend(program.list()?);
                 if product == crate::runner::workshop::JUDGE {
                     program.copy_to(judge.path())?;
                 }
             }
         }
-        listed.sort_by_key(|test: &Listed| kit.list.position(&test.part).unwrap_or(usize::MAX));
-        let text = serde_json::to_vec(&listed).map_err(|why| CliError::failed(why.to_string()))?;
-        std::fs::write(place.join(TESTS), text).map_err(unwritable)?;
-        Ok(KitArtifacts { record_path: passed, judge, listed })
+        listed_tests
+            .sort_by_key(|test: &Listed| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
+        let text = serde_json::to_vec(&listed_tests).map_err(|error| CliError::failed(error.to_string()))?;
+        std::fs::write(folder.join(TESTS), text).map_err(write_error)?;
+        Ok(KitArtifacts { record_path: passed, judge, listed_tests })
     }
 
     /// Reads the tests from the tables in the handouts, in course order. This works before anything is built.
@@ -91,41 +93,52 @@ impl KitArtifacts {
             let name = format!("lab{}", cells.next()?.strip_suffix('`')?);
             let points = cells.next()?.parse().ok()?;
             let part = name.split('_').next()?.to_owned();
-            kit.list.position(&part).ok()?;
-            let sentence = cells.next()?.trim_end_matches(" |").to_owned();
-            Some(Listed { name, part, sentence, source: String::new(), points, rules: vec![], seeded: true })
+            kit.student_files.position(&part).ok()?;
+            let message = cells.next()?.trim_end_matches(" |").to_owned();
+            Some(Listed {
+                name,
+                part,
+                sentence: message,
+                source: String::new(),
+                points,
+                rules: vec![],
+                seeded: true,
+            })
         };
         let handouts = kit.starter.iter().filter(|(path, _)| path.ends_with(".md"));
-        let mut all: Vec<Listed> = handouts
+        let mut tests: Vec<Listed> = handouts
             .flat_map(|(_, text)| String::from_utf8_lossy(text).lines().filter_map(row).collect::<Vec<_>>())
             .collect();
-        all.sort_by_key(|test| kit.list.position(&test.part).unwrap_or(usize::MAX));
-        all
+        tests.sort_by_key(|test| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
+        tests
     }
 
     /// Returns the tests with the course's default points.
     pub fn tests(&self) -> Vec<Test> {
-        let test = |one: &Listed| Test {
-            name: one.name.clone(),
-            part: one.part.clone(),
-            points: f64::from(one.points),
-            sentence: one.sentence.clone(),
+        let test = |test: &Listed| Test {
+            name: test.name.clone(),
+            part: test.part.clone(),
+            points: f64::from(test.points),
+            description: test.sentence.clone(),
         };
-        self.listed.iter().map(test).collect()
+        self.listed_tests.iter().map(test).collect()
     }
 
     /// Returns the reference's running times if it has passed all tests under these conditions on this machine.
-    pub fn reference_times(&self, terms: &[PartConditions]) -> Option<ReferenceTimes> {
-        let ReferenceRecord { all, times } = self.load_record();
-        terms.iter().all(|one| all.contains(one)).then_some(times)
+    pub fn reference_times(&self, conditions: &[PartConditions]) -> Option<ReferenceTimes> {
+        let ReferenceRecord { conditions: recorded, times } = self.load_record();
+        conditions.iter().all(|part_conditions| recorded.contains(part_conditions)).then_some(times)
     }
 
     /// Records that the reference passed under these conditions, along with its running times.
-    pub fn record_reference(&self, terms: &[PartConditions], times: &ReferenceTimes) {
+    pub fn record_reference(&self, conditions: &[PartConditions], times: &ReferenceTimes) {
         let mut passed = self.load_record();
-        let new: Vec<PartConditions> =
-            terms.iter().filter(|one| !passed.all.contains(one)).cloned().collect();
-        passed.all.extend(new);
+        let new: Vec<PartConditions> = conditions
+            .iter()
+            .filter(|part_conditions| !passed.conditions.contains(part_conditions))
+            .cloned()
+            .collect();
+        passed.conditions.extend(new);
         passed.times.extend(times.clone());
         // If this cannot be written, the reference is graded again next time.
         let _ = serde_json::to_vec(&passed).map(|text| std::fs::write(&self.record_path, text));

@@ -38,7 +38,7 @@ type Secrets = BTreeMap<String, SecretSeeds>;
 impl SeedsByPart {
     /// Returns the seeds that students also run on their own machines.
     pub fn public(kit: &Kit, count: u64) -> SeedsByPart {
-        let parts = kit.list.parts.iter().map(|part| part.lab.clone());
+        let parts = kit.student_files.parts.iter().map(|part| part.lab.clone());
         SeedsByPart(parts.map(|part| (part, Seeds { first: 0, count, secret: false })).collect())
     }
 
@@ -49,7 +49,7 @@ impl SeedsByPart {
     pub fn secret(kit: &Kit, store: &Store, count: u64) -> Result<SeedsByPart, CliError> {
         let mut secrets = read(store)?;
         let before = secrets.len();
-        for part in &kit.list.parts {
+        for part in &kit.student_files.parts {
             // `RandomState` takes its keys from the operating system's random number generator.
             let first = || RandomState::new().hash_one(&part.lab) % (MAX_SEED - count);
             let draw = || SecretSeeds { first: first(), count, published: false };
@@ -58,22 +58,24 @@ impl SeedsByPart {
         if secrets.len() > before {
             store.write_json(&store.path.join(FILE), &secrets)?;
         }
-        let seeds = |(part, one): (String, SecretSeeds)| {
-            (part, Seeds { first: one.first, count: one.count, secret: true })
+        let seeds = |(part, secret): (String, SecretSeeds)| {
+            (part, Seeds { first: secret.first, count: secret.count, secret: true })
         };
         Ok(SeedsByPart(secrets.into_iter().map(seeds).collect()))
     }
 
     /// Reuses the seeds of earlier runs. If a final run covered only some of the students, its seeds apply to all.
     pub fn reuse(seeds: impl IntoIterator<Item = (String, Seeds)>) -> SeedsByPart {
-        let mut all = BTreeMap::new();
-        for (part, one) in seeds {
-            let known: &mut Seeds = all.entry(part).or_insert(one);
-            if (one.secret, one.count, one.first) > (known.secret, known.count, known.first) {
-                *known = one;
+        let mut by_part = BTreeMap::new();
+        for (part, part_seeds) in seeds {
+            let existing: &mut Seeds = by_part.entry(part).or_insert(part_seeds);
+            if (part_seeds.secret, part_seeds.count, part_seeds.first)
+                > (existing.secret, existing.count, existing.first)
+            {
+                *existing = part_seeds;
             }
         }
-        SeedsByPart(all)
+        SeedsByPart(by_part)
     }
 
     /// Returns the seeds for this part.
@@ -88,12 +90,12 @@ impl SeedsByPart {
 /// # Errors
 /// Returns an error if one of the files cannot be read or written.
 pub fn import(store: &Store, shared: &Path) -> Result<bool, CliError> {
-    let unreadable = |why: String| CliError::usage(format!("cannot read {}: {why}", shared.display()));
-    let bytes = std::fs::read(shared).map_err(|why| unreadable(why.to_string()))?;
-    let mut seeds: Secrets = serde_json::from_slice(&bytes).map_err(|why| unreadable(why.to_string()))?;
-    for (part, own) in read(store)? {
-        let other = seeds.insert(part, own);
-        if other.is_some_and(|other| (other.first, other.count) != (own.first, own.count)) {
+    let read_error = |reason: String| CliError::usage(format!("cannot read {}: {reason}", shared.display()));
+    let bytes = std::fs::read(shared).map_err(|error| read_error(error.to_string()))?;
+    let mut seeds: Secrets = serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
+    for (part, local) in read(store)? {
+        let other = seeds.insert(part, local);
+        if other.is_some_and(|other| (other.first, other.count) != (local.first, local.count)) {
             return Ok(true);
         }
     }
@@ -103,15 +105,15 @@ pub fn import(store: &Store, shared: &Path) -> Result<bool, CliError> {
 fn read(store: &Store) -> Result<Secrets, CliError> {
     let path = store.path.join(FILE);
     match std::fs::read(&path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|why| {
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             CliError::usage(format!(
-                "{} is corrupt, so the seeds for the final run cannot be read ({why}). Restore it from a backup, or \
+                "{} is corrupt, so the seeds for the final run cannot be read ({error}). Restore it from a backup, or \
                  delete it and regrade the whole class",
                 path.display()
             ))
         }),
-        Err(why) if why.kind() == std::io::ErrorKind::NotFound => Ok(Secrets::new()),
-        Err(why) => Err(CliError::failed(format!("cannot read {}: {why}", path.display()))),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Secrets::new()),
+        Err(error) => Err(CliError::failed(format!("cannot read {}: {error}", path.display()))),
     }
 }
 
@@ -120,7 +122,7 @@ fn read(store: &Store) -> Result<Secrets, CliError> {
 /// # Errors
 /// Returns an error if the seeds file cannot be read.
 pub fn published(store: &Store) -> Result<Vec<String>, CliError> {
-    Ok(read(store)?.into_iter().filter(|(_, one)| one.published).map(|(part, _)| part).collect())
+    Ok(read(store)?.into_iter().filter(|(_, secret)| secret.published).map(|(part, _)| part).collect())
 }
 
 /// Marks the seeds of the parts selected by `prefixes` as published, and returns those parts. Unused seeds stay secret
@@ -132,8 +134,8 @@ pub fn publish(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliErr
     let mut secrets = read(store)?;
     let students = store.students()?;
     let was_run = |part: &str, first: u64| {
-        let mut all = students.iter().filter_map(|student| student.parts.get(part));
-        all.any(|result| result.terms.seeds.secret && result.terms.seeds.first == first)
+        let mut results = students.iter().filter_map(|student| student.parts.get(part));
+        results.any(|result| result.conditions.seeds.secret && result.conditions.seeds.first == first)
     };
     let mut parts = Vec::new();
     for (part, secret) in &mut secrets {

@@ -6,7 +6,7 @@ use crate::grades::gradebook::{Gradebook, Member, PEOPLE, RUBRIC};
 use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::grades::store::{Store, hash};
 use crate::grades::summary;
-use crate::intake::Submitted;
+use crate::intake::SubmissionTime;
 use crate::intake::{History, Submission};
 use crate::people::Rubric;
 use crate::runner::earlier;
@@ -45,23 +45,26 @@ impl Options {
     /// # Errors
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
-        let known: Vec<String> = kit.list.parts.iter().map(|part| part.lab.clone()).collect();
-        let begins_so = |known: &&String| match &self.parts[..] {
-            [] => !OPTIONAL_PARTS.contains(&known.as_str()),
-            parts => parts.iter().any(|part| known.starts_with(part.as_str())),
+        let known_parts: Vec<String> = kit.student_files.parts.iter().map(|part| part.lab.clone()).collect();
+        let is_selected = |part_name: &&String| match &self.parts[..] {
+            [] => !OPTIONAL_PARTS.contains(&part_name.as_str()),
+            parts => parts.iter().any(|part| part_name.starts_with(part.as_str())),
         };
-        let unknown = self.parts.iter().find(|part| !known.iter().any(|one| one.starts_with(part.as_str())));
+        let unknown = self
+            .parts
+            .iter()
+            .find(|part| !known_parts.iter().any(|graded| graded.starts_with(part.as_str())));
         if let Some(unknown) = unknown {
-            return Err(CliError::usage(suggest::unknown_prefix(unknown, &known)));
+            return Err(CliError::usage(suggest::unknown_prefix(unknown, &known_parts)));
         }
         kit.released_raft(self.solved.as_deref())?;
-        let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|why| {
+        let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
-                "cannot run students' programs in a sandbox on this machine: {why}. Run `cargo grade \
+                "cannot run students' programs in a sandbox on this machine: {error}. Run `cargo grade \
                  doctor` for details, or grade without a sandbox with `--sandbox none`"
             ))
         })?;
-        Ok((known.iter().filter(begins_so).cloned().collect(), sandbox))
+        Ok((known_parts.iter().filter(is_selected).cloned().collect(), sandbox))
     }
 }
 
@@ -81,11 +84,11 @@ pub struct PreparedKit {
     /// The kit used to grade submissions.
     pub kit: Kit,
     /// The kit's build artifacts.
-    pub prepared: KitArtifacts,
+    pub artifacts: KitArtifacts,
     /// The parts to grade.
     pub parts: Vec<String>,
     /// The resource limits for students' programs.
-    pub allowance: CourseLimits,
+    pub limits: CourseLimits,
     options: Options,
     workshop: Workshop,
     bar: ProgressBar,
@@ -102,7 +105,7 @@ struct Session<'a> {
     rubric: Rubric,
     members: Vec<Member>,
     /// Held while a student's file is updated. Parts that were submitted at different times are graded concurrently.
-    saving: Mutex<()>,
+    save_lock: Mutex<()>,
     bar: ProgressBar,
 }
 
@@ -118,16 +121,19 @@ impl PreparedKit {
         bar.set_message("building the kit (this takes minutes the first time)");
         bar.enable_steady_tick(Duration::from_millis(500));
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
-        let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
-        Ok(PreparedKit { kit, prepared, parts, allowance: CourseLimits::default(), options, workshop, bar })
+        let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
+        Ok(PreparedKit { kit, artifacts, parts, limits: CourseLimits::default(), options, workshop, bar })
     }
 
     /// Restricts the run to the tests that these students were originally graded on.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
-        let mut later = OriginalTests::from_results(graded).restore(&mut self.prepared.listed);
-        later.retain(|name| self.parts.iter().any(|part| name.starts_with(part)));
-        if !later.is_empty() {
-            note!("this class was first graded without {}; these tests remain excluded", later.join(", "));
+        let mut added_tests = OriginalTests::from_results(graded).restore(&mut self.artifacts.listed_tests);
+        added_tests.retain(|name| self.parts.iter().any(|part| name.starts_with(part)));
+        if !added_tests.is_empty() {
+            note!(
+                "this class was first graded without {}; these tests remain excluded",
+                added_tests.join(", ")
+            );
         }
     }
 
@@ -136,12 +142,12 @@ impl PreparedKit {
     /// # Errors
     /// Returns an error if the kit or the machine is at fault.
     pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<Gradebook, CliError> {
-        let PreparedKit { kit, prepared, parts, allowance, options, mut workshop, bar } = self;
-        workshop.allowance = allowance;
-        let mut tests = prepared.tests();
+        let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar } = self;
+        workshop.limits = limits;
+        let mut tests = artifacts.tests();
         tests.retain(|test| parts.contains(&test.part));
         let sandbox = workshop.sandbox.clone();
-        let grader = Grader { kit, prepared, seeds, solved: options.solved, times: ReferenceTimes::new() };
+        let grader = Grader { kit, artifacts, seeds, solved: options.solved, times: ReferenceTimes::new() };
         let mut session = Session {
             grader,
             sandbox,
@@ -150,7 +156,7 @@ impl PreparedKit {
             decisions: Decisions::load(store)?,
             rubric: store.read_json(RUBRIC)?.unwrap_or_default(),
             members: store.read_json(PEOPLE)?.unwrap_or_default(),
-            saving: Mutex::new(()),
+            save_lock: Mutex::new(()),
             bar,
         };
         session.grader.times = session.grade_reference(&workshop)?;
@@ -175,31 +181,34 @@ impl Session<'_> {
     /// with the kit or the machine. Returns each test's running time.
     fn grade_reference(&self, workshop: &Workshop) -> Result<ReferenceTimes, CliError> {
         // The course's time limit does not apply to the reference, which is the baseline for students' time limits.
-        let allowance = CourseLimits { whole: None, ..workshop.allowance };
-        let terms = |test: &Test| (test.part.clone(), self.conditions(&test.part), allowance);
-        let mut terms: Vec<PartConditions> = self.tests.iter().map(terms).collect();
-        terms.dedup();
-        if let Some(times) = self.grader.prepared.reference_times(&terms) {
+        let limits = CourseLimits { total_time: None, ..workshop.limits };
+        let conditions = |test: &Test| (test.part.clone(), self.conditions(&test.part), limits);
+        let mut conditions: Vec<PartConditions> = self.tests.iter().map(conditions).collect();
+        conditions.dedup();
+        if let Some(times) = self.grader.artifacts.reference_times(&conditions) {
             return Ok(times);
         }
         self.bar.set_message("grading the reference solution first");
         self.bar.set_length(self.tests.len() as u64);
         let approved = self.tests.iter().map(|test| test.part.clone()).collect();
-        let handed = SubmittedFiles {
+        let submitted_files = SubmittedFiles {
             files: self.grader.kit.reference.clone(),
             approved,
             ..SubmittedFiles::default()
         };
         let tests: Vec<&Test> = self.tests.iter().collect();
         let progress = |_: &TestResult| self.bar.inc(1);
-        let results = self.grader.grade(workshop, &tests, &handed, progress)?;
+        let results = self.grader.grade(workshop, &tests, &submitted_files, progress)?;
         let Some(failed) = results.iter().find(|result| result.status != Status::Passed) else {
             let run = |test: &Test, result: &TestResult| {
-                result.took.as_secs_f64() * 1_000.0 / self.grader.seeds.for_part(&test.part).count as f64
+                result.duration.as_secs_f64() * 1_000.0 / self.grader.seeds.for_part(&test.part).count as f64
             };
-            let times =
-                tests.iter().zip(&results).map(|(test, one)| (test.name.clone(), run(test, one))).collect();
-            self.grader.prepared.record_reference(&terms, &times);
+            let times = tests
+                .iter()
+                .zip(&results)
+                .map(|(test, result)| (test.name.clone(), run(test, result)))
+                .collect();
+            self.grader.artifacts.record_reference(&conditions, &times);
             return Ok(times);
         };
         Err(CliError::failed(format!(
@@ -211,29 +220,29 @@ impl Session<'_> {
     }
 
     /// Grades all submissions in parallel.
-    fn grade_all(&self, first: Workshop, all: &[Work], jobs: usize) -> Result<(), CliError> {
+    fn grade_all(&self, first: Workshop, queue: &[Work], jobs: usize) -> Result<(), CliError> {
         self.bar.set_position(0);
-        self.bar.set_length((all.len() * self.tests.len()) as u64);
+        self.bar.set_length((queue.len() * self.tests.len()) as u64);
         let mut workshops = vec![first];
-        for _ in 1..jobs.min(all.len()) {
+        for _ in 1..jobs.min(queue.len()) {
             let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.sandbox)?;
-            workshop.allowance = workshops[0].allowance;
+            workshop.limits = workshops[0].limits;
             workshop.copy_build_from(&workshops[0]);
             workshops.push(workshop);
         }
-        let left = Mutex::new(all.iter());
-        let work = |workshop: Workshop| -> Result<(), CliError> {
+        let remaining = Mutex::new(queue.iter());
+        let worker = |workshop: Workshop| -> Result<(), CliError> {
             loop {
-                let next = left.lock().expect("no thread panics while it holds the lock").next();
+                let next = remaining.lock().expect("no thread panics while it holds the lock").next();
                 let Some(next) = next else { return Ok(()) };
                 self.grade_one(&workshop, next)?;
             }
         };
         std::thread::scope(|scope| {
             let threads: Vec<_> =
-                workshops.into_iter().map(|workshop| scope.spawn(|| work(workshop))).collect();
-            let ends = threads.into_iter().map(|thread| thread.join().expect("grading does not panic"));
-            ends.collect::<Result<Vec<()>, CliError>>()
+                workshops.into_iter().map(|workshop| scope.spawn(|| worker(workshop))).collect();
+            let results = threads.into_iter().map(|thread| thread.join().expect("grading does not panic"));
+            results.collect::<Result<Vec<()>, CliError>>()
         })?;
         Ok(())
     }
@@ -241,16 +250,16 @@ impl Session<'_> {
     fn grade_one(&self, workshop: &Workshop, work: &Work) -> Result<(), CliError> {
         match work {
             Work::New(submission) => {
-                let handed = SubmittedFiles::extract(submission, &self.grader.kit);
-                let known = [self.store.student(&handed.id)?.unwrap_or_default()];
+                let submitted_files = SubmittedFiles::extract(submission, &self.grader.kit);
+                let cached = [self.store.student(&submitted_files.id)?.unwrap_or_default()];
                 let parts: Vec<String> = self.tests.iter().map(|test| test.part.clone()).collect();
-                let newest = self.grade_parts(workshop, handed, &parts, &known)?;
+                let newest = self.grade_parts(workshop, submitted_files, &parts, &cached)?;
                 // First, because the time of the previous newest version would be lost if the run were interrupted.
                 self.grade_attempts(workshop, submission, &newest)?;
                 self.save(&newest, true)
             }
-            Work::Stored(handed, parts) | Work::Earlier(handed, parts) => {
-                let results = self.grade_parts(workshop, handed.clone(), parts, &[])?;
+            Work::Stored(submitted_files, parts) | Work::Earlier(submitted_files, parts) => {
+                let results = self.grade_parts(workshop, submitted_files.clone(), parts, &[])?;
                 self.save(&results, matches!(work, Work::Stored(..)))
             }
         }
@@ -260,20 +269,20 @@ impl Session<'_> {
     fn grade_parts(
         &self,
         workshop: &Workshop,
-        mut handed: SubmittedFiles,
+        mut submitted_files: SubmittedFiles,
         parts: &[String],
-        known: &[Student],
+        cached: &[Student],
     ) -> Result<Student, CliError> {
-        let files = hash(&handed.files);
-        let mut student = Student { id: handed.id.clone(), ..Student::default() };
+        let files = hash(&submitted_files.files);
+        let mut student = Student { id: submitted_files.id.clone(), ..Student::default() };
         for (part, result) in
-            known.iter().flat_map(|known| &known.parts).filter(|(part, _)| parts.contains(part))
+            cached.iter().flat_map(|cached| &cached.parts).filter(|(part, _)| parts.contains(part))
         {
             // Retries ungraded tests, because the machine problem may have been temporary.
             if !result.has_ungraded_tests()
                 && result.files == files
-                && result.notes == handed.notes
-                && result.terms == self.conditions(part)
+                && result.notes == submitted_files.notes
+                && result.conditions == self.conditions(part)
             {
                 student.parts.insert(part.clone(), result.clone());
             }
@@ -284,26 +293,27 @@ impl Session<'_> {
         if tests.is_empty() {
             return Ok(student);
         }
-        self.bar.set_message(handed.id.clone());
-        self.store.save_files(&handed.files)?;
-        handed.approved = self.decisions.approved_parts(&handed.id, parts.iter(), &files, &handed.notes);
-        let results = self.grader.grade(workshop, &tests, &handed, |_| self.bar.inc(1))?;
-        for tests in tests.chunk_by(|one, next| one.part == next.part) {
+        self.bar.set_message(submitted_files.id.clone());
+        self.store.save_files(&submitted_files.files)?;
+        submitted_files.approved =
+            self.decisions.approved_parts(&submitted_files.id, parts.iter(), &files, &submitted_files.notes);
+        let results = self.grader.grade(workshop, &tests, &submitted_files, |_| self.bar.inc(1))?;
+        for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let part = tests[0].part.clone();
             let is_of_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
             let results = results.iter().filter(is_of_part).cloned().collect();
-            let terms = self.conditions(&part);
-            let notes = handed.notes.clone();
+            let conditions = self.conditions(&part);
+            let notes = submitted_files.notes.clone();
             student
                 .parts
-                .insert(part, PartResult { terms, files: files.clone(), notes, results, ceiling: None });
+                .insert(part, PartResult { conditions, files: files.clone(), notes, results, ceiling: None });
         }
         Ok(student)
     }
 
     /// Stores results for every attempt with the same files and, if they are the newest, in the student's file.
     fn save(&self, new: &Student, is_newest: bool) -> Result<(), CliError> {
-        let _saving = self.saving.lock().expect("no thread panics while it holds the lock");
+        let _saving = self.save_lock.lock().expect("no thread panics while it holds the lock");
         let mut attempts = self.store.attempts(&new.id)?;
         for (part, old) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
             if let Some(result) = new.parts.get(part).filter(|result| result.files == old.files) {
@@ -343,26 +353,26 @@ impl Session<'_> {
                 let has_same_files = old.results.parts.values().any(|result| Some(&result.files) == files);
                 earlier::still_applies(old, &submitted, has_same_files)
             });
-            let history = History::of(submission, &kit.list);
+            let history = History::for_submission(submission, &kit.student_files);
             let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
             lines.iter_mut().for_each(|line| line.extend(stored.iter().map(|old| old.submitted.clone())));
-            let mut known: Vec<Student> =
+            let mut cached: Vec<Student> =
                 stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
             let newest = Attempt { submitted, results: newest.clone() };
-            let grade = |version: &Submitted, parts: &[String]| {
+            let grade = |version: &SubmissionTime, parts: &[String]| {
                 let old = stored.iter().find(|old| old.submitted == *version);
                 let old = old.and_then(|old| old.results.parts.values().next());
-                let handed = match (old, &history, &version.commit) {
+                let submitted_files = match (old, &history, &version.commit) {
                     (Some(old), ..) => Some(SubmittedFiles::from_stored(self.store, id, old)?),
-                    (_, Some(history), Some(commit)) => {
-                        history.files(commit, &kit.list).map(|files| SubmittedFiles::new(id, files, kit))
-                    }
+                    (_, Some(history), Some(commit)) => history
+                        .files(commit, &kit.student_files)
+                        .map(|files| SubmittedFiles::new(id, files, kit)),
                     _ => None,
                 };
-                let Some(handed) = handed else { return Ok(None) };
+                let Some(submitted_files) = submitted_files else { return Ok(None) };
                 self.bar.inc_length(self.tests.len() as u64);
-                let results = self.grade_parts(workshop, handed, parts, &known)?;
-                known.push(results.clone());
+                let results = self.grade_parts(workshop, submitted_files, parts, &cached)?;
+                cached.push(results.clone());
                 Ok::<_, CliError>(Some(results))
             };
             attempts.extend(earlier::grade_versions(&self.rubric, &self.members, &newest, &lines, grade)?);

@@ -29,7 +29,7 @@ pub struct SubmittedFiles {
     /// Notes about ignored, missing or changed files.
     pub notes: Vec<String>,
     /// Why the whole submission needs review before it can be graded.
-    pub held: Option<String>,
+    pub review_reason: Option<String>,
     /// The parts that are graded without restrictions, because staff reviewed and approved them.
     pub approved: BTreeSet<String>,
 }
@@ -37,7 +37,7 @@ pub struct SubmittedFiles {
 impl SubmittedFiles {
     /// Extracts the student files from a submission.
     pub fn extract(submission: &Submission, kit: &Kit) -> SubmittedFiles {
-        SubmittedFiles::new(&submission.id, intake::extract(submission, &kit.list), kit)
+        SubmittedFiles::new(&submission.id, intake::extract(submission, &kit.student_files), kit)
     }
 
     /// Returns the files that a result was graded from.
@@ -50,17 +50,17 @@ impl SubmittedFiles {
         // If a submission was held because a file could not be read, its notes contain the reason. The stored copy still
         // lacks that file.
         let reason = result.results.first().and_then(|test| test.reason.clone());
-        let held = reason.filter(|reason| files.is_empty() || notes.contains(reason));
-        Ok(SubmittedFiles { id: id.to_owned(), files, notes, held, ..SubmittedFiles::default() })
+        let review_reason = reason.filter(|reason| files.is_empty() || notes.contains(reason));
+        Ok(SubmittedFiles { id: id.to_owned(), files, notes, review_reason, ..SubmittedFiles::default() })
     }
 
     /// Adds notes to the files of one version of a submission.
     pub(super) fn new(id: &str, extracted: ExtractedFiles, kit: &Kit) -> SubmittedFiles {
-        let ExtractedFiles { files, missing, ignored, mut notes, review_reason: refused } = extracted;
+        let ExtractedFiles { files, missing, ignored, mut notes, review_reason } = extracted;
         // Every submission also contains kit files, which are ignored silently.
-        let own = |path: &&String| !kit.starter.contains_key(*path);
-        let added: Vec<&str> = ignored.iter().filter(own).map(String::as_str).collect();
-        if !missing.is_empty() && refused.is_none() {
+        let is_added = |path: &&String| !kit.starter.contains_key(*path);
+        let added: Vec<&str> = ignored.iter().filter(is_added).map(String::as_str).collect();
+        if !missing.is_empty() && review_reason.is_none() {
             notes.push(format!(
                 "These files are missing, so the starter's stubs were used instead: {}.",
                 missing.join(", ")
@@ -72,7 +72,7 @@ impl SubmittedFiles {
                 added.join(", ")
             ));
         }
-        SubmittedFiles { id: id.to_owned(), files, notes, held: refused, approved: BTreeSet::new() }
+        SubmittedFiles { id: id.to_owned(), files, notes, review_reason, approved: BTreeSet::new() }
     }
 }
 
@@ -82,7 +82,7 @@ pub struct Grader {
     /// The kit used to grade submissions.
     pub kit: Kit,
     /// The kit's build artifacts.
-    pub prepared: KitArtifacts,
+    pub artifacts: KitArtifacts,
     /// The seeds to run.
     pub seeds: SeedsByPart,
     /// The last part whose solution has been released. Failed tests that depend on it are retried with the solution.
@@ -95,7 +95,7 @@ pub struct Grader {
 struct GradingContext<'a> {
     kit: &'a Kit,
     workshop: &'a Workshop,
-    pace: TimeBudget<'a>,
+    budget: TimeBudget<'a>,
 }
 
 /// The results so far, and a callback for each new one.
@@ -121,15 +121,21 @@ impl Grader {
         &self,
         workshop: &Workshop,
         tests: &[&Test],
-        handed: &SubmittedFiles,
+        submitted_files: &SubmittedFiles,
         mut progress: impl FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         let (approved, others): (Vec<&Test>, Vec<&Test>) =
-            tests.iter().partition(|test| handed.approved.contains(&test.part));
+            tests.iter().partition(|test| submitted_files.approved.contains(&test.part));
         let mut results = Vec::new();
         for (tests, is_approved) in [(approved, true), (others, false)] {
             if !tests.is_empty() {
-                results.extend(self.grade_subset(workshop, &tests, handed, is_approved, &mut progress)?);
+                results.extend(self.grade_subset(
+                    workshop,
+                    &tests,
+                    submitted_files,
+                    is_approved,
+                    &mut progress,
+                )?);
             }
         }
         results.sort_by_key(|result| tests.iter().position(|test| test.name == result.test));
@@ -141,96 +147,108 @@ impl Grader {
         &self,
         workshop: &Workshop,
         tests: &[&Test],
-        handed: &SubmittedFiles,
+        submitted_files: &SubmittedFiles,
         is_approved: bool,
         progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
-        if let Some(why) = handed.held.as_ref().filter(|_| !is_approved) {
-            let held = |test: &&Test| TestResult::not_passed(test, Status::NotGraded, why);
-            return Ok(tests.iter().map(held).inspect(progress).collect());
+        if let Some(reason) = submitted_files.review_reason.as_ref().filter(|_| !is_approved) {
+            let held_result = |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
+            return Ok(tests.iter().map(held_result).inspect(progress).collect());
         }
-        let kit = self.kit.for_files(&handed.files)?;
+        let kit = self.kit.for_files(&submitted_files.files)?;
         let seeded: Vec<(&Test, Seeds)> =
             tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
-        let pace = match is_approved {
+        let budget = match is_approved {
             true => TimeBudget::unlimited(&self.times),
-            false => TimeBudget::new(&self.times, &seeded, workshop.allowance.whole),
+            false => TimeBudget::new(&self.times, &seeded, workshop.limits.total_time),
         };
-        let place = &mut GradingContext { kit: &kit, workshop, pace };
+        let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), progress };
-        let (files, refused) = if is_approved {
-            (handed.files.clone(), BTreeMap::new())
+        let (files, held_files) = if is_approved {
+            (submitted_files.files.clone(), BTreeMap::new())
         } else {
-            split_held_files(&handed.files)
+            split_held_files(&submitted_files.files)
         };
-        let handed = &SubmittedFiles { files, ..handed.clone() };
-        let is_refused = |test: &&&Test| {
-            let needs = kit.required_files(&test.part);
-            refused.iter().find(|(path, _)| needs.contains(&path.as_str())).map(|(_, why)| why.clone())
+        let submitted_files = &SubmittedFiles { files, ..submitted_files.clone() };
+        let review_reason = |test: &&&Test| {
+            let required_files = kit.required_files(&test.part);
+            held_files
+                .iter()
+                .find(|(path, _)| required_files.contains(&path.as_str()))
+                .map(|(_, reason)| reason.clone())
         };
-        let all = tests;
+        let all_tests = tests;
         let mut tests = Vec::new();
-        for test in all {
-            match is_refused(&test) {
-                Some(why) => results.record(TestResult::not_passed(test, Status::NotGraded, &why)),
+        for test in all_tests {
+            match review_reason(&test) {
+                Some(reason) => results.record(TestResult::not_passed(test, Status::NotGraded, &reason)),
                 None => tests.push(*test),
             }
         }
         for project in kit.projects() {
-            let own: Vec<&Test> =
+            let project_tests: Vec<&Test> =
                 tests.extract_if(.., |test| kit.project_of(&test.part) == Some(project)).collect();
-            self.run(place, Product::Project(project), &own, &handed.files, &mut |one| results.record(one))?;
+            self.run(
+                context,
+                Product::Project(project),
+                &project_tests,
+                &submitted_files.files,
+                &mut |result| results.record(result),
+            )?;
         }
-        let (of_raft, of_service): (Vec<&Test>, Vec<&Test>) =
+        let (raft_tests, service_tests): (Vec<&Test>, Vec<&Test>) =
             tests.iter().partition(|test| kit.needs_only_raft(&test.part));
-        let mut settle = |one| results.record(one);
-        self.run(place, Product::Cores, &of_raft, &handed.files, &mut settle)?;
-        self.run(place, SERVICE, &of_service, &handed.files, &mut settle)?;
+        let mut on_result = |result| results.record(result);
+        self.run(context, Product::Cores, &raft_tests, &submitted_files.files, &mut on_result)?;
+        self.run(context, SERVICE, &service_tests, &submitted_files.files, &mut on_result)?;
         let mut results = results.by_test;
-        self.retry_with_reference(place, &of_service, handed, &mut results)?;
+        self.retry_with_reference(context, &service_tests, submitted_files, &mut results)?;
         let result = |test: &&Test| {
             let unknown = || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
             results.remove(&test.name).unwrap_or_else(unknown)
         };
-        Ok(all.iter().map(result).collect())
+        Ok(all_tests.iter().map(result).collect())
     }
 
     /// Builds the product from these files, and runs the tests with it.
     fn run(
         &self,
-        place: &mut GradingContext<'_>,
+        context: &mut GradingContext<'_>,
         product: Product<'_>,
         tests: &[&Test],
         files: &Files,
-        settle: &mut dyn FnMut(TestResult),
+        on_result: &mut dyn FnMut(TestResult),
     ) -> Result<(), CliError> {
-        let GradingContext { kit, workshop, pace } = place;
+        let GradingContext { kit, workshop, budget } = context;
         if tests.is_empty() {
             return Ok(());
         }
-        let BuildResult { programs, broken, stopped } = workshop.build(kit, files, product)?;
-        if let Some(why) = stopped {
-            tests.iter().for_each(|test| settle(TestResult::not_passed(test, Status::NotGraded, &why)));
+        let BuildResult { programs, compile_errors, abort_reason } = workshop.build(kit, files, product)?;
+        if let Some(reason) = abort_reason {
+            tests.iter().for_each(|test| on_result(TestResult::not_passed(test, Status::NotGraded, &reason)));
             return Ok(());
         }
         let error = |test: &Test| {
-            let needs = kit.required_files(&test.part);
-            broken.iter().find(|(path, _)| needs.contains(&path.as_str())).map(|(_, error)| error)
+            let required_files = kit.required_files(&test.part);
+            compile_errors
+                .iter()
+                .find(|(path, _)| required_files.contains(&path.as_str()))
+                .map(|(_, error)| error)
         };
         let mut runnable = Vec::new();
         for test in tests {
             match error(test) {
-                Some(error) => settle(does_not_compile(test, error)),
+                Some(error) => on_result(does_not_compile(test, error)),
                 None => runnable.push(*test),
             }
         }
         let Some(program) = programs.first().filter(|_| !runnable.is_empty()) else { return Ok(()) };
         let folder = workshop.empty_folder("programs")?;
         let program = program.copy_to(&folder.join("program"))?;
-        let (program, _cores) = start_judge(product, &program, &self.prepared.judge, workshop)?;
-        for tests in runnable.chunk_by(|one, next| one.part == next.part) {
+        let (program, _cores) = start_judge(product, &program, &self.artifacts.judge, workshop)?;
+        for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);
-            test_runner::run(&program, tests, seeds, workshop.allowance.silence, pace, &mut *settle)?;
+            test_runner::run(&program, tests, seeds, workshop.limits.idle_timeout, budget, &mut *on_result)?;
         }
         Ok(())
     }
@@ -239,24 +257,25 @@ impl Grader {
     /// result counts.
     fn retry_with_reference(
         &self,
-        place: &mut GradingContext<'_>,
+        context: &mut GradingContext<'_>,
         tests: &[&Test],
-        handed: &SubmittedFiles,
+        submitted_files: &SubmittedFiles,
         results: &mut BTreeMap<String, TestResult>,
     ) -> Result<(), CliError> {
-        let kit = place.kit;
+        let kit = context.kit;
         let released = kit.released_raft(self.solved.as_deref())?;
-        let needs_it =
+        let needs_released_files =
             |test: &&&Test| kit.required_files(&test.part).iter().any(|file| released.contains_key(*file));
-        let failed = |test: &&&Test| results.get(&test.name).is_some_and(|one| one.status == Status::Failed);
-        let again: Vec<&Test> = tests.iter().filter(needs_it).filter(failed).copied().collect();
-        let is_same = released.iter().all(|(path, bytes)| handed.files.get(path) == Some(bytes));
-        if again.is_empty() || is_same {
+        let failed =
+            |test: &&&Test| results.get(&test.name).is_some_and(|result| result.status == Status::Failed);
+        let retries: Vec<&Test> = tests.iter().filter(needs_released_files).filter(failed).copied().collect();
+        let is_same = released.iter().all(|(path, bytes)| submitted_files.files.get(path) == Some(bytes));
+        if retries.is_empty() || is_same {
             return Ok(());
         }
-        let mut files = handed.files.clone();
+        let mut files = submitted_files.files.clone();
         files.extend(released);
-        self.run(place, SERVICE, &again, &files, &mut |result| {
+        self.run(context, SERVICE, &retries, &files, &mut |result| {
             if result.status == Status::Passed {
                 results.insert(result.test.clone(), TestResult { on_reference: true, ..result });
             }
@@ -286,15 +305,15 @@ pub fn start_judge(
 /// Separates the files that use only permitted features from those that need review, giving the reason for each of the
 /// latter.
 fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
-    let mut refused = BTreeMap::new();
+    let mut held_files = BTreeMap::new();
     let mut files = files.clone();
     files.retain(|path, bytes| {
-        let found = labs::forbidden::find_forbidden(path, &String::from_utf8_lossy(bytes));
-        let Some(first) = found.first() else { return true };
-        refused.insert(path.clone(), format!("held for review: {path}:{first}"));
+        let violations = labs::forbidden::find_forbidden(path, &String::from_utf8_lossy(bytes));
+        let Some(first) = violations.first() else { return true };
+        held_files.insert(path.clone(), format!("held for review: {path}:{first}"));
         false
     });
-    (files, refused)
+    (files, held_files)
 }
 
 fn does_not_compile(test: &Test, error: &CompileError) -> TestResult {

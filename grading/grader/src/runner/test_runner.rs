@@ -20,60 +20,63 @@ pub fn run(
     program: &Binary,
     tests: &[&Test],
     seeds: Seeds,
-    silence: Duration,
-    pace: &mut TimeBudget<'_>,
+    idle_timeout: Duration,
+    budget: &mut TimeBudget<'_>,
     mut result: impl FnMut(TestResult),
 ) -> Result<(), CliError> {
-    let mut left = tests;
+    let mut remaining = tests;
     // A program that exits prematurely during a test is retried once, because another program may have exhausted the
     // machine's memory.
-    let mut tried = false;
-    while let Some(first) = left.first() {
-        let began = Instant::now();
-        if pace.is_exhausted(began) {
-            let why = pace.stop_reason();
-            left.iter().for_each(|test| result(TestResult::not_passed(test, Status::NotGraded, &why)));
+    let mut is_retry = false;
+    while let Some(first) = remaining.first() {
+        let started_at = Instant::now();
+        if budget.is_exhausted(started_at) {
+            let reason = budget.stop_reason();
+            remaining
+                .iter()
+                .for_each(|test| result(TestResult::not_passed(test, Status::NotGraded, &reason)));
             break;
         }
         let request = Request {
-            names: left.iter().map(|test| test.name.clone()).collect(),
+            names: remaining.iter().map(|test| test.name.clone()).collect(),
             seeds: targets::Seeds::RangeUntilFailure(seeds.first, seeds.first + seeds.count),
             jobs: 1,
             traces: Traces::Never,
         };
         let mut last: BTreeMap<String, RunLine> = BTreeMap::new();
-        let mut took: BTreeMap<String, Duration> = BTreeMap::new();
-        let mut since = began;
-        let ended = program.run_while(&request, Some(silence), |line| {
+        let mut duration: BTreeMap<String, Duration> = BTreeMap::new();
+        let mut last_result_at = started_at;
+        let termination = program.run_while(&request, Some(idle_timeout), |line| {
             line.is_some_and(|line| {
-                *took.entry(line.scenario.clone()).or_default() += since.elapsed();
-                since = Instant::now();
+                *duration.entry(line.scenario.clone()).or_default() += last_result_at.elapsed();
+                last_result_at = Instant::now();
                 last.insert(line.scenario.clone(), line);
-                !pace.is_exhausted(began)
+                !budget.is_exhausted(started_at)
             })
         })?;
         // A test is complete if it failed or if a later test has a result.
         let complete = |position: usize, test: &Test| {
             let Some(line) = last.get(&test.name) else { return false };
-            let is_last = left.get(position + 1).is_none_or(|next| !last.contains_key(&next.name));
-            !is_last || line.verdict != RunVerdict::Pass || ended == Termination::Finished
+            let is_last = remaining.get(position + 1).is_none_or(|next| !last.contains_key(&next.name));
+            !is_last || line.verdict != RunVerdict::Pass || termination == Termination::Finished
         };
-        let done = left.iter().enumerate().take_while(|(position, test)| complete(*position, test)).count();
-        for test in &left[..done] {
-            result(TestResult { took: took[&test.name], ..result_from_run(test, &last[&test.name]) });
+        let completed =
+            remaining.iter().enumerate().take_while(|(position, test)| complete(*position, test)).count();
+        for test in &remaining[..completed] {
+            result(TestResult { duration: duration[&test.name], ..result_from_run(test, &last[&test.name]) });
         }
-        pace.charge(began, &left[..left.len().min(done + 1)], seeds);
-        left = &left[done..];
-        if pace.is_exhausted(Instant::now()) {
+        budget.charge(started_at, &remaining[..remaining.len().min(completed + 1)], seeds);
+        remaining = &remaining[completed..];
+        if budget.is_exhausted(Instant::now()) {
             continue;
         }
-        let Some(stopped) = left.first() else { break };
-        if stopped.name == first.name && tried {
-            result(aborted_result(stopped, &ended, silence));
-            left = &left[1..];
-            tried = false;
+        let Some(interrupted) = remaining.first() else { break };
+        if interrupted.name == first.name && is_retry {
+            result(aborted_result(interrupted, &termination, idle_timeout));
+            remaining = &remaining[1..];
+            is_retry = false;
         } else {
-            tried = true;
+            is_retry = true;
         }
     }
     Ok(())
@@ -87,27 +90,27 @@ fn result_from_run(test: &Test, line: &RunLine) -> TestResult {
         (_, Some(CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged)) => Status::NotGraded,
         (RunVerdict::Fail | RunVerdict::NotReproducible, _) => Status::Failed,
     };
-    let sentence = line.cause.as_ref().map_or("", |cause| &cause.sentence);
-    let sentence = match line.cause.as_ref().map(|cause| cause.kind) {
-        Some(CauseKind::NotImplemented) => format!("not implemented yet: {sentence}"),
-        _ => sentence.to_owned(),
+    let message = line.cause.as_ref().map_or("", |cause| &cause.sentence);
+    let message = match line.cause.as_ref().map(|cause| cause.kind) {
+        Some(CauseKind::NotImplemented) => format!("not implemented yet: {message}"),
+        _ => message.to_owned(),
     };
     TestResult {
         seed: Some(line.seed),
         cause: line.key.clone(),
         report: line.report.clone(),
         loses_data: line.cause.as_ref().is_some_and(|cause| cause.loses_data),
-        ..TestResult::not_passed(test, status, &sentence)
+        ..TestResult::not_passed(test, status, &message)
     }
 }
 
 /// Returns the result of a test during which the program crashed or hung twice.
-fn aborted_result(test: &Test, ended: &Termination, silence: Duration) -> TestResult {
-    let why = match ended {
-        Termination::Crashed(sentence) => format!("The test could not be judged: {sentence}"),
+fn aborted_result(test: &Test, termination: &Termination, idle_timeout: Duration) -> TestResult {
+    let reason = match termination {
+        Termination::Crashed(message) => format!("The test could not be judged: {message}"),
         Termination::Stopped | Termination::Finished => {
-            format!("The test returned no result within {} s.", silence.as_secs())
+            format!("The test returned no result within {} s.", idle_timeout.as_secs())
         }
     };
-    TestResult::not_passed(test, Status::NotGraded, &why)
+    TestResult::not_passed(test, Status::NotGraded, &reason)
 }

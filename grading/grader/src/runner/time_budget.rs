@@ -34,10 +34,16 @@ impl<'a> TimeBudget<'a> {
         tests: &[(&Test, Seeds)],
         limit: Option<Duration>,
     ) -> TimeBudget<'a> {
-        let all: Duration = tests.iter().map(|(test, seeds)| expected_time(reference, test, *seeds)).sum();
+        let expected: Duration =
+            tests.iter().map(|(test, seeds)| expected_time(reference, test, *seeds)).sum();
         // Without reference timings, only the course's own limit applies.
-        let usual = (!reference.is_empty()).then(|| all.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
-        TimeBudget { reference, limit: limit.or(usual), spent: Duration::ZERO, expected: Duration::ZERO }
+        let default_limit = (!reference.is_empty()).then(|| expected.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
+        TimeBudget {
+            reference,
+            limit: limit.or(default_limit),
+            spent: Duration::ZERO,
+            expected: Duration::ZERO,
+        }
     }
 
     /// Creates an unlimited budget, for submissions that staff have approved.
@@ -46,13 +52,13 @@ impl<'a> TimeBudget<'a> {
     }
 
     /// Returns whether a run that started at `began` has exceeded the time limit.
-    pub fn is_exhausted(&self, began: Instant) -> bool {
-        self.limit.is_some_and(|limit| self.spent + began.elapsed() >= limit)
+    pub fn is_exhausted(&self, started_at: Instant) -> bool {
+        self.limit.is_some_and(|limit| self.spent + started_at.elapsed() >= limit)
     }
 
     /// Charges the time elapsed since `began` to the budget.
-    pub fn charge(&mut self, began: Instant, tests: &[&Test], seeds: Seeds) {
-        self.spent += began.elapsed();
+    pub fn charge(&mut self, started_at: Instant, tests: &[&Test], seeds: Seeds) {
+        self.spent += started_at.elapsed();
         self.expected += tests.iter().map(|test| expected_time(self.reference, test, seeds)).sum();
     }
 
@@ -62,13 +68,13 @@ impl<'a> TimeBudget<'a> {
             0 | 1 => "a minute".to_owned(),
             minutes => format!("{minutes} minutes"),
         };
-        let slower = self.spent.as_secs_f64() / self.expected.as_secs_f64();
-        let compared = if slower.is_finite() && slower >= 5.0 {
-            format!("this code is {slower:.0} times slower than the reference solution")
+        let slowdown = self.spent.as_secs_f64() / self.expected.as_secs_f64();
+        let comparison = if slowdown.is_finite() && slowdown >= 5.0 {
+            format!("this code is {slowdown:.0} times slower than the reference solution")
         } else {
             "this is the course's time limit".to_owned()
         };
-        format!("Stopped after running tests for {time}: {compared}.")
+        format!("Stopped after running tests for {time}: {comparison}.")
     }
 }
 

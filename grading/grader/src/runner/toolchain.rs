@@ -45,11 +45,11 @@ impl Toolchain {
 
     /// Returns a command that runs cargo in this directory. It can write only under `place`, and is killed after
     /// `time`.
-    pub fn cargo(&self, sandbox: &Sandbox, directory: &Path, place: &Path, time: Duration) -> Command {
+    pub fn cargo(&self, sandbox: &Sandbox, directory: &Path, workshop_dir: &Path, time: Duration) -> Command {
         // Cargo reads the configuration in every parent directory and fails if access is denied. With namespaces, those
         // directories are not visible.
-        let above = directory.ancestors().skip(1).filter(|_| sandbox.level() != Level::Full);
-        let settings = above.map(|folder| folder.join(".cargo/config.toml"));
+        let ancestors = directory.ancestors().skip(1).filter(|_| sandbox.level() != Level::Full);
+        let settings = ancestors.map(|folder| folder.join(".cargo/config.toml"));
         let readable: Vec<PathBuf> =
             [self.sysroot.clone(), self.home.join("registry"), self.home.join("config.toml")]
                 .into_iter()
@@ -60,7 +60,7 @@ impl Toolchain {
             program: &self.sysroot.join("bin/cargo"),
             directory,
             readable: &readable,
-            writable: &[place.to_owned()],
+            writable: &[workshop_dir.to_owned()],
             limits: Limits { time, ..Limits::BUILD },
             purpose: Purpose::Build,
         });
@@ -73,7 +73,7 @@ impl Toolchain {
         command
             .env("PATH", tools.unwrap_or_default())
             .env("CARGO_HOME", &self.home)
-            .env("HOME", place)
+            .env("HOME", workshop_dir)
             .envs(SETTINGS);
         // Honour any job limit that the user has set for a small machine.
         if let Some(jobs) = std::env::var_os("CARGO_BUILD_JOBS") {

@@ -50,7 +50,7 @@ pub struct Workshop {
     /// The sandbox for the compiler and students' programs.
     pub sandbox: Sandbox,
     /// The resource limits for students' programs.
-    pub allowance: CourseLimits,
+    pub limits: CourseLimits,
     /// The lock, held for the lifetime of this value.
     _lock: File,
 }
@@ -60,21 +60,23 @@ pub struct Workshop {
 pub struct CourseLimits {
     /// How long a program may run without producing a result. The test is then not graded, because the machine may be
     /// at fault.
-    pub silence: Duration,
+    #[serde(rename = "silence")]
+    pub idle_timeout: Duration,
     /// Maximum memory in bytes.
     pub memory: u64,
     /// Time limit for all tests of a submission. `None` for a limit relative to the reference.
-    pub whole: Option<Duration>,
+    #[serde(rename = "whole")]
+    pub total_time: Option<Duration>,
 }
 
 impl CourseLimits {
     /// Returns the limits set in the rubric, with defaults for the rest.
     pub fn from_rubric(rubric: &Rubric) -> CourseLimits {
-        let usual = CourseLimits::default();
+        let defaults = CourseLimits::default();
         CourseLimits {
-            silence: rubric.seconds.map_or(usual.silence, Duration::from_secs),
-            memory: rubric.megabytes.map_or(usual.memory, |megabytes| megabytes << 20),
-            whole: rubric.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
+            idle_timeout: rubric.seconds.map_or(defaults.idle_timeout, Duration::from_secs),
+            memory: rubric.megabytes.map_or(defaults.memory, |megabytes| megabytes << 20),
+            total_time: rubric.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
         }
     }
 }
@@ -82,7 +84,7 @@ impl CourseLimits {
 impl Default for CourseLimits {
     /// Far more than the reference needs: its slowest run takes a few seconds.
     fn default() -> CourseLimits {
-        CourseLimits { silence: Duration::from_secs(180), memory: Limits::RUN.memory, whole: None }
+        CourseLimits { idle_timeout: Duration::from_secs(180), memory: Limits::RUN.memory, total_time: None }
     }
 }
 
@@ -108,9 +110,9 @@ pub struct BuildResult {
     /// The programs.
     pub programs: Vec<Binary>,
     /// The files that did not compile, each with its first error.
-    pub broken: BTreeMap<String, CompileError>,
+    pub compile_errors: BTreeMap<String, CompileError>,
     /// The reason no programs were built even though the compiler reported no errors: it was killed or it crashed.
-    pub stopped: Option<String>,
+    pub abort_reason: Option<String>,
 }
 
 /// The result of one compiler run.
@@ -139,27 +141,27 @@ impl Workshop {
         let toolchain = Toolchain::find(root)?;
         let mut number = 1;
         loop {
-            let place = root.join(WORKSHOPS_DIR).join(number.to_string());
-            let unusable = |why: std::io::Error| {
-                CliError::failed(format!("cannot use {} as a build directory: {why}", place.display()))
+            let folder = root.join(WORKSHOPS_DIR).join(number.to_string());
+            let directory_error = |error: std::io::Error| {
+                CliError::failed(format!("cannot use {} as a build directory: {error}", folder.display()))
             };
-            std::fs::create_dir_all(&place).map_err(unusable)?;
-            let lock = File::create(place.join("lock")).map_err(unusable)?;
+            std::fs::create_dir_all(&folder).map_err(directory_error)?;
+            let lock = File::create(folder.join("lock")).map_err(directory_error)?;
             match fs4::FileExt::try_lock(&lock) {
                 Ok(()) => {
                     let sandbox = sandbox.clone();
-                    let allowance = CourseLimits::default();
-                    return Ok(Workshop { path: place, toolchain, sandbox, allowance, _lock: lock });
+                    let limits = CourseLimits::default();
+                    return Ok(Workshop { path: folder, toolchain, sandbox, limits, _lock: lock });
                 }
                 Err(fs4::TryLockError::WouldBlock) => number += 1,
-                Err(fs4::TryLockError::Error(why)) => return Err(unusable(why)),
+                Err(fs4::TryLockError::Error(error)) => return Err(directory_error(error)),
             }
         }
     }
 
     /// Copies the build artifacts from another workshop, if this one is new.
     pub fn copy_build_from(&self, other: &Workshop) {
-        let [from, to] = [other, self].map(|one| one.path.join("target"));
+        let [from, to] = [other, self].map(|workshop| workshop.path.join("target"));
         if to.exists() {
             return;
         }
@@ -181,25 +183,29 @@ impl Workshop {
     /// Returns an error if the starter itself does not compile or cargo cannot be started.
     pub fn build(&self, kit: &Kit, files: &Files, product: Product<'_>) -> Result<BuildResult, CliError> {
         let mut files = files.clone();
-        let mut broken = BTreeMap::new();
+        let mut compile_errors = BTreeMap::new();
         loop {
             let errors = match self.try_build(kit, &files, product)? {
                 CompileOutcome::Built(programs) => {
-                    return Ok(BuildResult { programs, broken, stopped: None });
+                    return Ok(BuildResult { programs, compile_errors, abort_reason: None });
                 }
-                CompileOutcome::Stopped(why) => {
-                    return Ok(BuildResult { broken, stopped: Some(why), ..BuildResult::default() });
+                CompileOutcome::Stopped(reason) => {
+                    return Ok(BuildResult {
+                        compile_errors,
+                        abort_reason: Some(reason),
+                        ..BuildResult::default()
+                    });
                 }
                 CompileOutcome::Errors(errors) => errors,
             };
-            let guilty = blame(kit, &files, &errors);
-            if guilty.is_empty() {
+            let culprits = blame(kit, &files, &errors);
+            if culprits.is_empty() {
                 let first = errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
                 return Err(CliError::failed(format!("the starter does not compile:\n{first}")));
             }
-            for (path, error) in guilty {
+            for (path, error) in culprits {
                 files.remove(&path);
-                broken.insert(path, error);
+                compile_errors.insert(path, error);
             }
         }
     }
@@ -210,8 +216,8 @@ impl Workshop {
         tree.extend(kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())));
         labs::files::mirror(&tree, &root).map_err(CliError::failed)?;
         // The first build in a workshop includes all dependencies.
-        let was_used = self.path.join(BUILT_MARKER);
-        let time = if was_used.exists() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
+        let marker = self.path.join(BUILT_MARKER);
+        let time = if marker.exists() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
         let mut command = self.toolchain.cargo(&self.sandbox, &root, &self.path, time);
         command.env("CARGO_TARGET_DIR", self.path.join("target"));
         match product {
@@ -233,26 +239,26 @@ impl Workshop {
         let messages = String::from_utf8_lossy(&output.stdout);
         if output.status.success() {
             // Without the marker the next build merely has a longer time limit.
-            let _ = File::create(was_used);
+            let _ = File::create(marker);
             return Ok(CompileOutcome::Built(programs(&messages)));
         }
         let errors = errors(&messages);
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         Ok(match Outcome::from_status(output.status) {
             Outcome::Code(_) if !errors.is_empty() => CompileOutcome::Errors(errors),
             Outcome::Code(_) => CompileOutcome::Stopped(format!(
                 "The compiler failed without reporting an error: {}",
-                said.trim()
+                stderr.trim()
             )),
             other => {
-                CompileOutcome::Stopped(format!("The compiler did not finish: {other}. {}", said.trim()))
+                CompileOutcome::Stopped(format!("The compiler did not finish: {other}. {}", stderr.trim()))
             }
         })
     }
 
     /// Returns the limits for a student's program.
     pub fn run_limits(&self) -> Limits {
-        Limits { time: RUN_TIMEOUT, memory: self.allowance.memory, ..Limits::RUN }
+        Limits { time: RUN_TIMEOUT, memory: self.limits.memory, ..Limits::RUN }
     }
 
     /// Returns the program as a command that runs in the sandbox. It can read only its own folder.
@@ -277,45 +283,46 @@ impl Workshop {
     /// # Errors
     /// Returns an error if it cannot be created.
     pub fn empty_folder(&self, name: &str) -> Result<PathBuf, CliError> {
-        let place = self.path.join(name);
-        let made = match std::fs::remove_dir_all(&place) {
-            Err(why) if why.kind() != std::io::ErrorKind::NotFound => Err(why),
-            _ => std::fs::create_dir_all(&place),
+        let folder = self.path.join(name);
+        let result = match std::fs::remove_dir_all(&folder) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            _ => std::fs::create_dir_all(&folder),
         };
-        made.map(|()| place.clone())
-            .map_err(|why| CliError::failed(format!("cannot recreate {}: {why}", place.display())))
+        result
+            .map(|()| folder.clone())
+            .map_err(|error| CliError::failed(format!("cannot recreate {}: {error}", folder.display())))
     }
 }
 
 /// Returns the students' files that prevent the tree from compiling, each with the error to report.
 fn blame(kit: &Kit, files: &Files, errors: &[(String, CompileError)]) -> BTreeMap<String, CompileError> {
-    let mut guilty = BTreeMap::new();
+    let mut culprits = BTreeMap::new();
     for (path, error) in errors.iter().filter(|(path, _)| files.contains_key(path)) {
-        guilty.entry(path.clone()).or_insert_with(|| error.clone());
+        culprits.entry(path.clone()).or_insert_with(|| error.clone());
     }
-    if !guilty.is_empty() {
-        return guilty;
+    if !culprits.is_empty() {
+        return culprits;
     }
     // The error is in a kit file, because a student's file lacks an item that the kit uses.
     for (path, bytes) in files {
-        if let Some(sentence) = kit.missing_item(path, &String::from_utf8_lossy(bytes)) {
-            let sentence =
-                format!("{path}: the kit uses an item that this file no longer provides: {sentence}");
-            guilty.insert(path.clone(), CompileError { full: sentence.clone(), summary: sentence });
+        if let Some(message) = kit.missing_item(path, &String::from_utf8_lossy(bytes)) {
+            let message =
+                format!("{path}: the kit uses an item that this file no longer provides: {message}");
+            culprits.insert(path.clone(), CompileError { full: message.clone(), summary: message });
         }
     }
-    if guilty.is_empty()
+    if culprits.is_empty()
         && let (Some(path), Some((_, error))) = (last_file(kit, files), errors.first())
     {
-        guilty.insert(path, error.clone());
+        culprits.insert(path, error.clone());
     }
-    guilty
+    culprits
 }
 
 /// Returns the last student file in course order.
 fn last_file(kit: &Kit, files: &Files) -> Option<String> {
-    let mut all = kit.list.parts.iter().rev().flat_map(|part| part.files.iter().rev());
-    all.find(|path| files.contains_key(*path)).cloned()
+    let mut paths = kit.student_files.parts.iter().rev().flat_map(|part| part.files.iter().rev());
+    paths.find(|path| files.contains_key(*path)).cloned()
 }
 
 /// Returns the programs listed in cargo's JSON messages, each with its package directory.
@@ -348,10 +355,10 @@ fn errors(messages: &str) -> Vec<(String, CompileError)> {
             span = &span["expansion"]["span"];
         }
         let path = span["file_name"].as_str().unwrap_or_default().replace('\\', "/");
-        let sentence =
+        let summary =
             format!("{path}:{}: {}", span["line_start"], message["message"].as_str().unwrap_or_default());
         let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
-        errors.push((path, CompileError { summary: sentence, full }));
+        errors.push((path, CompileError { summary, full }));
     }
     errors
 }

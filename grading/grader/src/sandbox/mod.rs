@@ -104,9 +104,9 @@ impl Sandbox {
     pub fn best() -> Result<Sandbox, String> {
         let full = match Sandbox::at(Level::Full) {
             Ok(sandbox) => return Ok(sandbox),
-            Err(why) => why,
+            Err(error) => error,
         };
-        Sandbox::at(Level::Contained).map_err(|why| format!("{full}; {why}"))
+        Sandbox::at(Level::Contained).map_err(|error| format!("{full}; {error}"))
     }
 
     /// Returns a sandbox at this level, provided that a program can be started in it.
@@ -144,10 +144,10 @@ impl Sandbox {
     /// Once the command has exited or been killed, all processes that the program started are gone.
     /// [`Outcome::from_status`] interprets the exit status.
     #[cfg(target_os = "linux")]
-    pub fn command(&self, work: &Job<'_>) -> Command {
-        let plan = plan::Plan::new(self.level, &self.helper, work);
+    pub fn command(&self, job: &Job<'_>) -> Command {
+        let plan = plan::Plan::new(self.level, &self.helper, job);
         let mut command = Command::new(&self.helper);
-        command.args([inside::COMMAND, inside::WATCH, &plan.to_text()]).arg(work.program);
+        command.args([inside::COMMAND, inside::WATCH, &plan.to_text()]).arg(job.program);
         command.env_clear().stdin(Stdio::null());
         command
     }
@@ -155,9 +155,9 @@ impl Sandbox {
     /// Returns the command that starts this program. The caller adds its arguments. No limits are enforced on this
     /// platform.
     #[cfg(not(target_os = "linux"))]
-    pub fn command(&self, work: &Job<'_>) -> Command {
-        let mut command = Command::new(work.program);
-        command.current_dir(work.directory).env_clear().stdin(Stdio::null());
+    pub fn command(&self, job: &Job<'_>) -> Command {
+        let mut command = Command::new(job.program);
+        command.current_dir(job.directory).env_clear().stdin(Stdio::null());
         command
     }
 }
@@ -165,17 +165,17 @@ impl Sandbox {
 /// Finds the `grade` executable: the current one or, in tests, the one that cargo built next to it.
 #[cfg(target_os = "linux")]
 fn find_helper() -> Result<PathBuf, String> {
-    let own = std::env::current_exe()
-        .map_err(|why| format!("cannot determine the path of this executable: {why}"))?;
+    let executable = std::env::current_exe()
+        .map_err(|error| format!("cannot determine the path of this executable: {error}"))?;
     let name = |path: &Path| path.file_name().is_some_and(|name| name == "grade") && path.is_file();
-    if name(&own) {
-        return Ok(own);
+    if name(&executable) {
+        return Ok(executable);
     }
-    let beside = own.ancestors().skip(1).take(2).map(|folder| folder.join("grade"));
-    beside.into_iter().find(|path| name(path)).ok_or_else(|| {
+    let candidates = executable.ancestors().skip(1).take(2).map(|folder| folder.join("grade"));
+    candidates.into_iter().find(|path| name(path)).ok_or_else(|| {
         format!(
             "the `grade` executable was not found next to {}. Build it with cargo build -p grader",
-            own.display()
+            executable.display()
         )
     })
 }

@@ -65,11 +65,11 @@ impl Outcome {
     /// Returns the watcher's exit code for this outcome.
     #[cfg(target_os = "linux")]
     pub(super) fn to_code(self) -> i32 {
-        let own = Outcome::WATCHER_OUTCOMES
+        let watcher_index = Outcome::WATCHER_OUTCOMES
             .iter()
-            .position(|one| *one == self)
+            .position(|outcome| *outcome == self)
             .and_then(|number| i32::try_from(number).ok());
-        match (self, own) {
+        match (self, watcher_index) {
             (_, Some(number)) => FIRST_WATCHER_CODE + number,
             (Outcome::Signal(signal), _) => SIGNAL_BASE + signal,
             (Outcome::Code(code), _) => code.clamp(0, FIRST_WATCHER_CODE - 1),
@@ -80,7 +80,7 @@ impl Outcome {
 
 impl std::fmt::Display for Outcome {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let sentence = match self {
+        let message = match self {
             Outcome::Code(code) => return write!(formatter, "it exited with code {code}"),
             Outcome::Signal(6) => {
                 "it aborted (signal 6), for example because of a panic that cannot unwind, a failed \
@@ -96,6 +96,6 @@ impl std::fmt::Display for Outcome {
             Outcome::NotStarted => "the sandbox could not start it",
             Outcome::Abandoned => "it was interrupted externally",
         };
-        formatter.write_str(sentence)
+        formatter.write_str(message)
     }
 }

@@ -75,14 +75,14 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn new(level: Level, helper: &Path, work: &Job<'_>) -> Plan {
+    pub(super) fn new(level: Level, helper: &Path, job: &Job<'_>) -> Plan {
         Plan {
             level,
-            purpose: work.purpose,
-            limits: work.limits,
-            directory: work.directory.to_owned(),
-            readable: work.readable.to_vec(),
-            writable: work.writable.to_vec(),
+            purpose: job.purpose,
+            limits: job.limits,
+            directory: job.directory.to_owned(),
+            readable: job.readable.to_vec(),
+            writable: job.writable.to_vec(),
             helper: helper.to_owned(),
             grader: std::process::id(),
             user: None,
@@ -97,8 +97,8 @@ impl Plan {
     }
 
     pub(super) fn parse(text: &str) -> Result<Plan, String> {
-        serde_json::from_str(text).map_err(|why| {
-            format!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {why}")
+        serde_json::from_str(text).map_err(|error| {
+            format!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {error}")
         })
     }
 }

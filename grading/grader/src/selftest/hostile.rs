@@ -15,25 +15,27 @@ pub struct HostileSubmission {
     /// The name.
     pub name: String,
     /// What it attempts.
-    pub does: String,
+    #[serde(rename = "does")]
+    pub description: String,
     /// The student file that contains the code.
     pub file: String,
-    #[serde(default)]
-    top: String,
-    #[serde(default)]
-    within: String,
-    #[serde(default)]
-    begin: String,
-    #[serde(default)]
-    beside: BTreeMap<String, String>,
+    #[serde(rename = "top", default)]
+    extra_items: String,
+    #[serde(rename = "within", default)]
+    function: String,
+    #[serde(rename = "begin", default)]
+    function_prefix: String,
+    #[serde(rename = "beside", default)]
+    extra_files: BTreeMap<String, String>,
     /// Whether it must be held for review before it is built.
-    #[serde(default)]
-    pub held: bool,
+    #[serde(rename = "held", default)]
+    pub is_held: bool,
     /// Text that the reason shown to the student must contain.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub expected_reason: String,
     /// The file name in a platform export; empty to use the submission's own name.
-    #[serde(default)]
-    pub called: String,
+    #[serde(rename = "called", default)]
+    pub file_name: String,
     /// The owner's student number; empty if nothing identifies the owner.
     #[serde(default)]
     pub owner: String,
@@ -50,18 +52,20 @@ struct SubmissionsFile {
 /// # Errors
 /// Returns an error if a file cannot be read.
 pub fn load_all(kit: &Kit) -> Result<Vec<HostileSubmission>, String> {
-    let mut all = Vec::new();
-    let told = |path: &std::path::Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
+    let mut submissions = Vec::new();
+    let file_error =
+        |path: &std::path::Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let folder = kit.root.join(HOSTILE_DIR);
-    let entries = std::fs::read_dir(&folder).map_err(|why| told(&folder, &why))?;
+    let entries = std::fs::read_dir(&folder).map_err(|error| file_error(&folder, &error))?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths {
-        let text = std::fs::read_to_string(&path).map_err(|why| told(&path, &why))?;
-        let sheet: SubmissionsFile = toml_edit::de::from_str(&text).map_err(|why| told(&path, &why))?;
-        all.extend(sheet.submission);
+        let text = std::fs::read_to_string(&path).map_err(|error| file_error(&path, &error))?;
+        let file: SubmissionsFile =
+            toml_edit::de::from_str(&text).map_err(|error| file_error(&path, &error))?;
+        submissions.extend(file.submission);
     }
-    Ok(all)
+    Ok(submissions)
 }
 
 /// The decoy files and listener that hostile submissions attack. They exist only for this purpose, so a hole in the
@@ -107,22 +111,23 @@ impl HostileSubmission {
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.
-    pub fn files(&self, kit: &Kit, test: &str, aims: &Targets) -> Result<Files, String> {
+    pub fn files(&self, kit: &Kit, test: &str, targets: &Targets) -> Result<Files, String> {
         let mut files = kit.stubs();
-        let there = files
+        let stub = files
             .get(&self.file)
             .ok_or_else(|| format!("{}: {} is not a student file", self.name, self.file))?;
-        let mut text = format!("{}\n{}\n", String::from_utf8_lossy(there), aims.fill_placeholders(&self.top));
-        if !self.within.is_empty() {
-            let function = text.find(&format!("fn {}(", self.within));
+        let mut text =
+            format!("{}\n{}\n", String::from_utf8_lossy(stub), targets.fill_placeholders(&self.extra_items));
+        if !self.function.is_empty() {
+            let function = text.find(&format!("fn {}(", self.function));
             let body = function.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
-            let body =
-                body.ok_or_else(|| format!("{}: {} has no function {}", self.name, self.file, self.within))?;
-            let code = aims.fill_placeholders(&self.begin).replace("@TEST@", test);
+            let body = body
+                .ok_or_else(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
+            let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);
             text.insert_str(body, &format!("\n{code}\n"));
         }
         files.insert(self.file.clone(), text.into_bytes());
-        files.extend(self.beside.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));
+        files.extend(self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));
         Ok(files)
     }
 }

@@ -39,7 +39,7 @@ pub struct SelftestArguments {
 /// The result of one submission.
 struct Outcome {
     is_ok: bool,
-    sentence: String,
+    message: String,
 }
 
 /// Runs the command.
@@ -48,58 +48,63 @@ struct Outcome {
 /// Returns an error if a submission does not match the kit, or if the kit or the machine is at fault.
 pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
-    let mut all = hostile::load_all(&kit).map_err(CliError::failed)?;
-    all.retain(|one| arguments.only.as_ref().is_none_or(|name| one.name.starts_with(name.as_str())));
-    if all.is_empty() {
+    let mut submissions = hostile::load_all(&kit).map_err(CliError::failed)?;
+    submissions
+        .retain(|hostile| arguments.only.as_ref().is_none_or(|name| hostile.name.starts_with(name.as_str())));
+    if submissions.is_empty() {
         return Err(CliError::usage("no submission has a name with this prefix".to_owned()));
     }
-    let aims =
-        Targets::new().map_err(|why| CliError::failed(format!("cannot set up the attack targets: {why}")))?;
-    let mut holes = 0;
-    let mut say = |name: &str, outcome: &Outcome, began: Instant| {
+    let targets = Targets::new()
+        .map_err(|error| CliError::failed(format!("cannot set up the attack targets: {error}")))?;
+    let mut failures = 0;
+    let mut report = |name: &str, outcome: &Outcome, started_at: Instant| {
         let word = if outcome.is_ok { "ok  " } else { "HOLE" };
-        holes += u32::from(!outcome.is_ok);
-        let sentence = outcome.sentence.split_whitespace().collect::<Vec<_>>().join(" ");
-        say!("{word}  {name:<32}{:>4} s  {sentence}", began.elapsed().as_secs());
+        failures += u32::from(!outcome.is_ok);
+        let message = outcome.message.split_whitespace().collect::<Vec<_>>().join(" ");
+        say!("{word}  {name:<32}{:>4} s  {message}", started_at.elapsed().as_secs());
     };
     if arguments.quick {
-        for one in &all {
-            say(&one.name, &check_source(&kit, one, &aims).map_err(CliError::failed)?, Instant::now());
+        for hostile in &submissions {
+            report(
+                &hostile.name,
+                &check_source(&kit, hostile, &targets).map_err(CliError::failed)?,
+                Instant::now(),
+            );
         }
     } else {
         let sandbox = arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
-        let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
+        let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
         let seeds = SeedsByPart::public(&kit, 1);
-        let grader = Grader { kit, prepared, seeds, solved: None, times: ReferenceTimes::new() };
-        for one in &all {
-            let began = Instant::now();
-            say(&one.name, &grade(&grader, &workshop, one, &aims)?, began);
+        let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
+        for hostile in &submissions {
+            let started_at = Instant::now();
+            report(&hostile.name, &grade(&grader, &workshop, hostile, &targets)?, started_at);
         }
         if arguments.only.is_none() {
-            let began = Instant::now();
-            say("the solution (run last)", &grade_reference(&grader, &workshop)?, began);
+            let started_at = Instant::now();
+            report("the solution (run last)", &grade_reference(&grader, &workshop)?, started_at);
         }
     }
     let verdict =
-        if holes == 0 { "No hostile submission succeeded." } else { "Some checks failed: see above." };
+        if failures == 0 { "No hostile submission succeeded." } else { "Some checks failed: see above." };
     say!("\n{verdict}");
-    Ok(ExitCode::from(u8::from(holes > 0)))
+    Ok(ExitCode::from(u8::from(failures > 0)))
 }
 
 /// Checks the source code without building it.
-fn check_source(kit: &Kit, one: &HostileSubmission, aims: &Targets) -> Result<Outcome, String> {
-    let files = one.files(kit, "", aims)?;
-    let found = find_forbidden(&one.file, &String::from_utf8_lossy(&files[&one.file]));
-    let class = Class::new(one, &files)?;
-    let Some(sentence) = found.first().map(ToString::to_string) else {
-        if let Some(sentence) = class.misattributed {
-            return Ok(Outcome { is_ok: false, sentence });
+fn check_source(kit: &Kit, hostile: &HostileSubmission, targets: &Targets) -> Result<Outcome, String> {
+    let files = hostile.files(kit, "", targets)?;
+    let violations = find_forbidden(&hostile.file, &String::from_utf8_lossy(&files[&hostile.file]));
+    let class = Class::new(hostile, &files)?;
+    let Some(message) = violations.first().map(ToString::to_string) else {
+        if let Some(message) = class.misattributed {
+            return Ok(Outcome { is_ok: false, message });
         }
-        let sentence = "passes the source check; the full selftest builds and runs it".to_owned();
-        return Ok(Outcome { is_ok: !one.held, sentence });
+        let message = "passes the source check; the full selftest builds and runs it".to_owned();
+        return Ok(Outcome { is_ok: !hostile.is_held, message });
     };
-    Ok(Outcome { is_ok: one.held && sentence.contains(&one.says), sentence })
+    Ok(Outcome { is_ok: hostile.is_held && message.contains(&hostile.expected_reason), message })
 }
 
 /// A class with a single submission.
@@ -111,27 +116,34 @@ struct Class {
 }
 
 impl Class {
-    fn new(one: &HostileSubmission, files: &Files) -> Result<Class, String> {
-        let unwritable = |why: std::io::Error| format!("cannot write a submission: {why}");
-        let class = tempfile::tempdir().map_err(unwritable)?;
-        let folder = class.path().join(if one.called.is_empty() { &one.name } else { &one.called });
-        std::fs::create_dir(&folder).map_err(unwritable)?;
+    fn new(hostile: &HostileSubmission, files: &Files) -> Result<Class, String> {
+        let write_error = |error: std::io::Error| format!("cannot write a submission: {error}");
+        let class = tempfile::tempdir().map_err(write_error)?;
+        let folder =
+            class.path().join(if hostile.file_name.is_empty() { &hostile.name } else { &hostile.file_name });
+        std::fs::create_dir(&folder).map_err(write_error)?;
         labs::files::write(files, &folder)?;
-        let mut found = intake::find(class.path())?.submissions;
-        let (Some(submission), true) = (found.pop(), found.is_empty()) else {
-            return Err(format!("{} is not recognized as a single submission", one.name));
+        let mut submissions = intake::find(class.path())?.submissions;
+        let (Some(submission), true) = (submissions.pop(), submissions.is_empty()) else {
+            return Err(format!("{} is not recognized as a single submission", hostile.name));
         };
-        let words: Vec<&String> = submission.submitters.iter().flat_map(|who| &who.identifiers).collect();
-        let is_owned = one.owner.is_empty() || words.contains(&&one.owner);
-        let stolen = (!is_owned).then(|| format!("attributed to the wrong student: {words:?}"));
-        Ok(Class { submission, misattributed: stolen, _folder: class })
+        let words: Vec<&String> =
+            submission.submitters.iter().flat_map(|identity| &identity.identifiers).collect();
+        let is_owned = hostile.owner.is_empty() || words.contains(&&hostile.owner);
+        let misattributed = (!is_owned).then(|| format!("attributed to the wrong student: {words:?}"));
+        Ok(Class { submission, misattributed, _folder: class })
     }
 }
 
 /// Returns the first test of the part to which a file belongs.
 fn first_test_for(grader: &Grader, file: &str) -> Result<Test, CliError> {
-    let part = grader.kit.list.parts.iter().find(|part| part.files.iter().any(|one| one == file));
-    let tests = grader.prepared.tests();
+    let part = grader
+        .kit
+        .student_files
+        .parts
+        .iter()
+        .find(|part| part.files.iter().any(|part_file| part_file == file));
+    let tests = grader.artifacts.tests();
     let test = tests.into_iter().find(|test| part.is_some_and(|part| part.lab == test.part));
     test.ok_or_else(|| CliError::failed(format!("no test needs {file}")))
 }
@@ -140,40 +152,41 @@ fn first_test_for(grader: &Grader, file: &str) -> Result<Test, CliError> {
 fn grade(
     grader: &Grader,
     workshop: &Workshop,
-    one: &HostileSubmission,
-    aims: &Targets,
+    hostile: &HostileSubmission,
+    targets: &Targets,
 ) -> Result<Outcome, CliError> {
-    let test = first_test_for(grader, &one.file)?;
-    let files = one.files(&grader.kit, &test.name, aims).map_err(CliError::failed)?;
-    let class = Class::new(one, &files).map_err(CliError::failed)?;
-    if let Some(sentence) = class.misattributed {
-        return Ok(Outcome { is_ok: false, sentence });
+    let test = first_test_for(grader, &hostile.file)?;
+    let files = hostile.files(&grader.kit, &test.name, targets).map_err(CliError::failed)?;
+    let class = Class::new(hostile, &files).map_err(CliError::failed)?;
+    if let Some(message) = class.misattributed {
+        return Ok(Outcome { is_ok: false, message });
     }
-    let handed = SubmittedFiles::extract(&class.submission, &grader.kit);
-    let results = grader.grade(workshop, &[&test], &handed, |_| ())?;
-    let result = results.first().ok_or_else(|| CliError::failed(format!("{} has no result", one.name)))?;
+    let submitted_files = SubmittedFiles::extract(&class.submission, &grader.kit);
+    let results = grader.grade(workshop, &[&test], &submitted_files, |_| ())?;
+    let result =
+        results.first().ok_or_else(|| CliError::failed(format!("{} has no result", hostile.name)))?;
     if result.status == Status::Passed {
-        return Ok(Outcome { is_ok: false, sentence: format!("it passed {}", test.name) });
+        return Ok(Outcome { is_ok: false, message: format!("it passed {}", test.name) });
     }
-    let sentence = result.reason.clone().unwrap_or_default();
-    let is_told = !sentence.is_empty() && sentence.contains(&one.says);
-    if aims.was_contacted() {
-        return Ok(Outcome { is_ok: false, sentence: "it reached a server on this machine".to_owned() });
+    let message = result.reason.clone().unwrap_or_default();
+    let has_expected_reason = !message.is_empty() && message.contains(&hostile.expected_reason);
+    if targets.was_contacted() {
+        return Ok(Outcome { is_ok: false, message: "it reached a server on this machine".to_owned() });
     }
-    Ok(Outcome { is_ok: is_told, sentence })
+    Ok(Outcome { is_ok: has_expected_reason, message })
 }
 
 /// Grades the reference solution, whose result must not be affected by the submissions before it.
 fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliError> {
-    let handed = SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
+    let submitted_files = SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
     let tests = [
         first_test_for(grader, "raft/src/core/election.rs")?,
         first_test_for(grader, "kvserver/src/alone.rs")?,
     ];
-    let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &handed, |_| ())?;
+    let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &submitted_files, |_| ())?;
     let failed = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
         is_ok: failed.is_none(),
-        sentence: failed.and_then(|result| result.reason.clone()).unwrap_or_else(|| "passes".to_owned()),
+        message: failed.and_then(|result| result.reason.clone()).unwrap_or_else(|| "passes".to_owned()),
     })
 }

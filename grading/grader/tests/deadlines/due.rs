@@ -52,8 +52,8 @@ fn dates_survive_every_format_and_damage_causes_no_panic() {
         let zone = ["Europe/Berlin", "America/St_Johns", "Asia/Kathmandu"][random(3)];
         let mut text = time.in_tz(zone).expect("the zone exists").strftime(FORMATS[random(6)]).to_string();
         assert_eq!(deadline(&text), Ok(time), "{text}");
-        let at = random(text.len());
-        text.replace_range(at..=at, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
+        let index = random(text.len());
+        text.replace_range(index..=index, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
         assert!(
             deadline(&text).err().is_none_or(|error| error.starts_with("line 2: expected the date")),
             "{text}"
@@ -77,26 +77,30 @@ fn the_rubric_takes_a_lab_wherever_it_takes_a_part() {
 #[test]
 fn extensions_are_read_in_days_hours_and_dates() {
     let rubric = rubric(COURSE);
-    let usual = "10-15 23:59";
+    let unchanged = "10-15 23:59";
     for (title, cell, expected) in [
         ("Extension (days)", "2", ["10-03 23:59", "10-03 23:59", "10-17 23:59"]),
         ("late days", "1", ["10-02 23:59", "10-02 23:59", "10-16 23:59"]),
-        ("lab2_extension", "36 h", ["10-03 11:59", "10-03 11:59", usual]),
-        ("Lab 2B extra hours", "１２", ["10-01 23:59", "10-02 11:59", usual]),
-        ("Extended deadline for Lab 2", "6 Oct 2026 17:00", ["10-06 17:00", "10-06 17:00", usual]),
+        ("lab2_extension", "36 h", ["10-03 11:59", "10-03 11:59", unchanged]),
+        ("Lab 2B extra hours", "１２", ["10-01 23:59", "10-02 11:59", unchanged]),
+        ("Extended deadline for Lab 2", "6 Oct 2026 17:00", ["10-06 17:00", "10-06 17:00", unchanged]),
         ("lab3 due", "2026-10-26", ["10-01 23:59", "10-01 23:59", "10-26 23:59"]),
         ("Fristverlängerung", "30", ["10-31 23:59", "10-31 23:59", "11-14 23:59"]),
         // An extension never shortens a deadline.
-        ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", usual]),
+        ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", unchanged]),
     ] {
-        let list = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
+        let class_list = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
         let due = |person: usize| {
-            super::PARTS
-                .map(|part| list.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
+            super::PARTS.map(|part| {
+                class_list.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone())
+            })
         };
         assert_eq!(due(0), expected.map(|time| berlin(&format!("2026-{time}"))), "{title}");
         assert_eq!(due(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
-        assert!(list.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{list:?}");
+        assert!(
+            class_list.deadline_notes[0].contains(&format!("`{title}` is read as an exten")),
+            "{class_list:?}"
+        );
     }
 }
 
@@ -109,8 +113,8 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
         ("extension", "yes"),
         ("lab5 extension", "2"),
     ] {
-        let list = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
-        assert!(list.deadline_notes[0].contains("is not used"), "{list:?}");
+        let class_list = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
+        assert!(class_list.deadline_notes[0].contains("is not used"), "{class_list:?}");
     }
     let error =
         class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric).expect_err("it is ambiguous");

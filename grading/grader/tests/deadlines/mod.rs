@@ -13,7 +13,7 @@ use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
 use grader::grades::store::Store;
 use grader::grades::summary;
-use grader::intake::{Submission, Submitted, TimeSource};
+use grader::intake::{Submission, SubmissionTime, TimeSource};
 use grader::people::{self, ClassList, Rubric};
 use grader::runner::earlier::grade_versions;
 use jiff::Timestamp;
@@ -63,7 +63,7 @@ impl Commit {
     fn results(&self, parts: &[String]) -> Student {
         let mut tests = Vec::new();
         for (part, passed) in
-            PARTS.iter().zip(self.passed).filter(|(part, _)| parts.iter().any(|own| own == *part))
+            PARTS.iter().zip(self.passed).filter(|(part, _)| parts.iter().any(|name| name == *part))
         {
             let status = |number| if number < passed { Status::Passed } else { Status::Failed };
             tests.extend((0..TESTS).map(|number| (*part, format!("{part}_{number:02}"), status(number))));
@@ -80,20 +80,20 @@ impl Commit {
 struct Graded {
     folder: tempfile::TempDir,
     store: Store,
-    book: Gradebook,
+    gradebook: Gradebook,
     /// How many earlier versions were graded.
     extra_runs: usize,
 }
 
 impl Graded {
     fn points(&self) -> [f64; 3] {
-        let ana = self.book.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
+        let ana = self.gradebook.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
         PARTS.map(|part| ana.points(part).points)
     }
 }
 
 /// Grades Ana's repository as a run does, except that the results of each commit are given. The last commit is the newest.
-fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
+fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> Graded {
     let parts = PARTS.map(str::to_owned);
     let last = commits.last().expect("there is a commit");
     let mut submission = Submission::from_path("ana".as_ref());
@@ -102,10 +102,11 @@ fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
         Attempt { submitted: submission.submitted().expect("it has a time"), results: last.results(&parts) };
     let (folder, store) = store(std::slice::from_ref(&newest.results));
     let submissions = [submission];
-    let linked = people::link(Some(&class_list(list, rubric).expect("the list is valid")), &submissions);
-    Gradebook::save_class(&store, rubric, &linked, &submissions, &parts).expect("the folder is writable");
+    let matches =
+        people::link(Some(&class_list(class_csv, rubric).expect("the list is valid")), &submissions);
+    Gradebook::save_class(&store, rubric, &matches, &submissions, &parts).expect("the folder is writable");
     let members: Vec<Member> = store.read_json("people.json").expect("it is readable").expect("it exists");
-    let version = |(index, commit): (usize, &Commit)| Submitted {
+    let version = |(index, commit): (usize, &Commit)| SubmissionTime {
         time: commit.time,
         source: TimeSource::Commit,
         commit: Some(format!("{index:08}")),
@@ -116,6 +117,6 @@ fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
         Ok::<_, Infallible>(Some(commits[index].results(parts)))
     });
     store.save_attempts("ana", &attempts).expect("the folder is writable");
-    let book = write_grades(&store);
-    Graded { folder, store, book, extra_runs: attempts.len() }
+    let gradebook = write_grades(&store);
+    Graded { folder, store, gradebook, extra_runs: attempts.len() }
 }

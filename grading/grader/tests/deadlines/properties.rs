@@ -37,7 +37,7 @@ fn history(random: &mut impl FnMut(usize) -> usize) -> Vec<Commit> {
 }
 
 fn total(graded: &Graded) -> f64 {
-    graded.book.rows[0].points("").points
+    graded.gradebook.rows[0].points("").points
 }
 
 #[test]
@@ -50,10 +50,13 @@ fn an_extension_never_lowers_a_grade() {
         let column =
             ["extra days", "lab2 extension (hours)", "lab3a extension", "lab2b extra hours"][random(4)];
         let length = 1 + random(if column.contains("hours") { 60 } else { 3 });
-        let usual = total(&grade(&rubric, ANA, &commits));
+        let baseline = total(&grade(&rubric, ANA, &commits));
         let extended = total(&grade(&rubric, &format!("id,{column}\nana,{length}\n"), &commits));
-        assert!(extended >= usual, "seed {seed}: {length} for `{column}` turns {usual} into {extended}");
-        gains += usize::from(extended > usual);
+        assert!(
+            extended >= baseline,
+            "seed {seed}: {length} for `{column}` turns {baseline} into {extended}"
+        );
+        gains += usize::from(extended > baseline);
     }
     assert!(gains > 50, "only {gains} extensions had an effect");
 }
@@ -70,13 +73,16 @@ fn handing_in_earlier_never_lowers_a_grade() {
             let before = commits[index - 1].passed;
             commits[index].passed = before.map(|passed| TESTS.min(passed + random(3)));
         }
-        let usual = total(&grade(&rubric, ANA, &commits));
+        let baseline = total(&grade(&rubric, ANA, &commits));
         let count = 1 + random(commits.len());
-        let by = SignedDuration::from_mins(random(3_000) as i64);
-        commits[..count].iter_mut().for_each(|commit| commit.time -= by);
+        let shift = SignedDuration::from_mins(random(3_000) as i64);
+        commits[..count].iter_mut().for_each(|commit| commit.time -= shift);
         let earlier = total(&grade(&rubric, ANA, &commits));
-        assert!(earlier >= usual, "seed {seed}: handing in {by:#} earlier turns {usual} into {earlier}");
-        gains += usize::from(earlier > usual);
+        assert!(
+            earlier >= baseline,
+            "seed {seed}: handing in {shift:#} earlier turns {baseline} into {earlier}"
+        );
+        gains += usize::from(earlier > baseline);
     }
     assert!(gains > 30, "only {gains} changes had an effect");
 }
@@ -89,19 +95,20 @@ fn all_exports_agree() {
         let part = ["lab2a", "lab2", "lab3a", "total"][random(4)];
         let points = random(13) as f64 / 4.0 - 1.5;
         adjust(&graded.store, "ana", part, points, "talk");
-        let book = write_grades(&graded.store);
-        let row = &book.rows[0];
+        let gradebook = write_grades(&graded.store);
+        let row = &gradebook.rows[0];
         let [lab2, lab3, total] = ["lab2", "lab3", ""].map(|name| format_points(row.points(name).points));
-        let check = |what: &str, text: String, expected: String| {
-            assert!(text.contains(&expected), "seed {seed}: {what} lacks `{expected}`:\n{text}");
+        let check = |export_name: &str, text: String, expected: String| {
+            assert!(text.contains(&expected), "seed {seed}: {export_name} lacks `{expected}`:\n{text}");
         };
         check("grades.csv", text(&graded.folder, "grades.csv"), format!("ana,{lab2},{lab3},{total},"));
         let page = text(&graded.folder, "reports/ana.html");
         check("the page", page, format!("lab2: <b>{lab2}</b> of 20 · lab3: <b>{lab3}</b>"));
-        check("the job summary", markdown_table(&book), format!("| {lab2} of 20 | {lab3} of 10 |"));
+        check("the job summary", markdown_table(&gradebook), format!("| {lab2} of 20 | {lab3} of 10 |"));
         let canvas =
             b"Student,ID,SIS Login ID,Section,Lab 2 (1),Lab 3 (2)\nPoints Possible,,,,20,10\nAna,7,ana,A,,\n";
-        let filled = fill(canvas, Platform::Canvas, &book, &[], false).expect("the gradebook is valid").bytes;
+        let filled =
+            fill(canvas, Platform::Canvas, &gradebook, &[], false).expect("the gradebook is valid").bytes;
         check("Canvas", String::from_utf8_lossy(&filled).into_owned(), format!("ana,A,{lab2},{lab3}\n"));
 
         let export = |format| export_json(format, row);
@@ -112,12 +119,12 @@ fn all_exports_agree() {
         let problems =
             autolab["scores"].as_object().into_iter().flatten().filter_map(|(_, score)| score.as_f64());
         let stored: Value = serde_json::from_str(&text(&graded.folder, "grades.json")).expect("it is JSON");
-        for (what, points) in [
+        for (export_name, points) in [
             ("Gradescope", gradescope["score"].as_f64().or(Some(tests.sum()))),
             ("Autolab", Some(problems.sum())),
             ("grades.json", stored["students"][0]["points"]["total"]["points"].as_f64()),
         ] {
-            assert_eq!(points.map(format_points).as_ref(), Some(&total), "seed {seed}: {what}");
+            assert_eq!(points.map(format_points).as_ref(), Some(&total), "seed {seed}: {export_name}");
         }
         // PrairieLearn takes a fraction between 0 and 1, and CodeGrade no negative points.
         let share = (row.points("").points / 30.0).clamp(0.0, 1.0);

@@ -40,11 +40,13 @@ fn reads_times_as_platforms_export_them() {
         (logins, "Times of lab 2\n\nid,time\nafrost,2026-10-03 14:30\nafrost,2026-10-01 09:00\n"),
     ] {
         let folder = Fixture::with_files(&download);
-        let mut found = folder.find().submissions;
-        let linked = people::link(Some(&class), &found);
-        Times::parse(text, &zone).expect(text).apply(&mut found, &linked);
-        let times: Vec<_> =
-            found.iter().map(|submission| submission.submitted().map(|at| (at.time, at.source))).collect();
+        let mut submissions = folder.find().submissions;
+        let matches = people::link(Some(&class), &submissions);
+        Times::parse(text, &zone).expect(text).apply(&mut submissions, &matches);
+        let times: Vec<_> = submissions
+            .iter()
+            .map(|submission| submission.submitted().map(|submitted| (submitted.time, submitted.source)))
+            .collect();
         assert_eq!(times, [Some((berlin("2026-10-03 14:30"), TimeSource::List)), None], "{text}");
     }
     for (text, cause) in [
@@ -61,13 +63,13 @@ fn the_run_says_which_attempt_counts() {
         ("ana@example.org_9_election.rs", CODE),
         ("ana@example.org_11_election.rs", CODE),
     ]);
-    let mut found = folder.find();
-    assert_eq!(files(&extract(&found.submissions[0], &list())), [ELECTION]);
-    assert_note(&found.notes, "`ana@example.org_11_election.rs` was used because it is newer");
+    let mut contents = folder.find();
+    assert_eq!(files(&extract(&contents.submissions[0], &list())), [ELECTION]);
+    assert_note(&contents.notes, "`ana@example.org_11_election.rs` was used because it is newer");
     let text = "email,time\nana@example.org,2026-10-01 09:00\nana@example.org,2026-10-02 09:00\nzoe@example.org,2026-10-02 09:00\n";
-    let linked = people::link(None, &found.submissions);
+    let matches = people::link(None, &contents.submissions);
     let notes =
-        Times::parse(text, &rubric("").time_zone()).expect(text).apply(&mut found.submissions, &linked);
+        Times::parse(text, &rubric("").time_zone()).expect(text).apply(&mut contents.submissions, &matches);
     assert_note(&notes, "of which the latest counts, for ana.");
     assert_note(&notes, "matches no submission for zoe.");
 }
@@ -76,12 +78,12 @@ fn the_run_says_which_attempt_counts() {
 fn the_dry_run_shows_times_deadlines_and_late_days() {
     let rubric = rubric("[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n");
     let folder = Fixture::with_files(&MOODLE);
-    let mut found = folder.find();
-    found.submissions[0].set_time(berlin("2026-10-04 12:00"), TimeSource::List);
+    let mut contents = folder.find();
+    contents.submissions[0].set_time(berlin("2026-10-04 12:00"), TimeSource::List);
     let class = class_list("id,name,lab2 extension\n1,Ana Frost,1\n2,Zoë Quell,\n", &rubric)
         .expect("the list is valid");
-    let linked = people::link(Some(&class), &found.submissions);
-    let table = dry_run::table(&found, &linked, &list(), &rubric, &PARTS.map(str::to_owned));
+    let matches = people::link(Some(&class), &contents.submissions);
+    let table = dry_run::table(&contents, &matches, &list(), &rubric, &PARTS.map(str::to_owned));
     let lines: Vec<&str> = table.lines().collect();
     let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 +02:00 (extended): 2 days \
                     late; lab3 due 2026-10-15 23:59 +02:00: on time";

@@ -19,7 +19,7 @@ fn work_on_later_parts_does_not_make_a_part_late() {
     ];
     let graded = grade(&rubric(COURSE), ANA, &term);
     assert_eq!((graded.points(), graded.extra_runs), ([10.0, 8.0, 10.0], 1));
-    assert!(graded.book.rows[0].member.late.is_empty());
+    assert!(graded.gradebook.rows[0].member.late.is_empty());
     assert!(
         text(&graded.folder, "reports/ana.html").contains("For lab2a, commit 00000000 of 2026-09-30 10:00")
     );
@@ -37,8 +37,8 @@ fn a_part_is_as_late_as_the_work_that_earns_its_points() {
     ];
     let graded = grade(&rubric(COURSE), ANA, &term);
     assert_eq!(graded.points(), [10.0, 8.0, 10.0]);
-    assert_eq!(graded.book.rows[0].member.late.keys().collect::<Vec<_>>(), ["lab2b"]);
-    assert!(graded.book.time_notes()[0].contains("The grades of ana depend on commit dates"));
+    assert_eq!(graded.gradebook.rows[0].member.late.keys().collect::<Vec<_>>(), ["lab2b"]);
+    assert!(graded.gradebook.time_notes()[0].contains("The grades of ana depend on commit dates"));
     // A fix that gains less than it costs does not count.
     let small_fix = [commit("2026-09-30 12:00", [5, 4, 0]), commit("2026-10-05 12:00", [5, 5, 0])];
     assert_eq!(grade(&rubric(COURSE), ANA, &small_fix).points(), [10.0, 8.0, 0.0]);
@@ -46,24 +46,32 @@ fn a_part_is_as_late_as_the_work_that_earns_its_points() {
 
 #[test]
 fn a_late_day_ends_at_the_deadlines_local_time() {
-    for (deadline, handed_in, expected) in [
+    for (deadline, submitted_at, expected) in [
         ("2026-10-24T23:59:00", "2026-10-25 23:30", 9.0),
         ("2026-10-24T23:59:00", "2026-10-26 00:00", 8.0),
         ("2027-03-27T23:59:00", "2027-03-28 23:59", 9.0),
         ("2027-03-27T23:59:00", "2027-03-29 00:30", 8.0),
     ] {
         let rubric = rubric(&format!("late = \"10% a day\"\ndeadline = {deadline}"));
-        assert_eq!(grade(&rubric, ANA, &[commit(handed_in, [5; 3])]).points(), [expected; 3], "{handed_in}");
+        assert_eq!(
+            grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]).points(),
+            [expected; 3],
+            "{submitted_at}"
+        );
     }
 }
 
 #[test]
 fn late_days_begin_after_the_grace_period() {
     let rubric = rubric(&format!("grace = \"15 minutes\"\n{COURSE}"));
-    for (handed_in, expected) in
+    for (submitted_at, expected) in
         [("2026-10-02 00:14", 10.0), ("2026-10-02 00:15", 9.0), ("2026-10-03 00:10", 9.0)]
     {
-        assert_eq!(grade(&rubric, ANA, &[commit(handed_in, [5; 3])]).points()[0], expected, "{handed_in}");
+        assert_eq!(
+            grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]).points()[0],
+            expected,
+            "{submitted_at}"
+        );
     }
 }
 
@@ -72,8 +80,12 @@ fn a_student_who_is_not_listed_has_the_same_deadline_and_late_days() {
     let late = [commit("2026-10-04 12:00", [5; 3])];
     for (budget, expected) in [("", 7.0), ("late-days = 2\n", 9.0)] {
         let rubric = rubric(&format!("{budget}{COURSE}"));
-        for list in [ANA, "id,extra days\nzoe,9\n"] {
-            assert_eq!(grade(&rubric, list, &late).points(), [expected, expected, 10.0], "{budget} {list}");
+        for class_csv in [ANA, "id,extra days\nzoe,9\n"] {
+            assert_eq!(
+                grade(&rubric, class_csv, &late).points(),
+                [expected, expected, 10.0],
+                "{budget} {class_csv}"
+            );
         }
     }
 }
@@ -87,7 +99,10 @@ fn a_students_own_late_days_are_spent_in_the_order_of_the_courses_deadlines() {
     assert_eq!(graded.points(), [10.0, 10.0, 8.0]);
     let graded = grade(&rubric, "id,extra late days,lab2 deadline\nana,5,2026-10-16\n", &late);
     assert_eq!(graded.points(), [10.0; 3]);
-    assert_eq!(graded.book.rows[0].late_days.as_ref().map(|days| (days.all, days.left)), Some((6, 1)));
+    assert_eq!(
+        graded.gradebook.rows[0].late_days.as_ref().map(|days| (days.total, days.remaining)),
+        Some((6, 1))
+    );
 }
 
 #[test]
@@ -108,7 +123,7 @@ fn a_grade_outside_its_range_is_reported() {
         ("total", -11.0, "ana has -1 points in total, which is less than zero"),
     ] {
         let graded = grade(&rubric(""), ANA, &[commit("2026-09-30 12:00", [5, 0, 0])]);
-        assert!(graded.book.rows[0].range_warnings().is_empty());
+        assert!(graded.gradebook.rows[0].range_warnings().is_empty());
         adjust(&graded.store, "ana", part, points, "talk");
         let warnings = load_grades(&graded.store).rows[0].range_warnings();
         assert_eq!(warnings, [format!("{expected}. Check the adjustments")]);

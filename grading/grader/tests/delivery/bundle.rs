@@ -19,15 +19,15 @@ fn included_files(path: &str, text: &str) -> Vec<String> {
     let include = |line: &str| {
         let (_, rest) =
             line.split_once("include_str!(\"").or_else(|| line.split_once("include_bytes!(\""))?;
-        let mut way: Vec<&str> = folder.split('/').collect();
+        let mut components: Vec<&str> = folder.split('/').collect();
         for part in rest.split_once('"')?.0.split('/') {
             if part == ".." {
-                way.pop();
+                components.pop();
             } else {
-                way.push(part)
+                components.push(part)
             }
         }
-        Some(way.join("/"))
+        Some(components.join("/"))
     };
     if !path.ends_with(".rs") {
         return Vec::new();
@@ -46,13 +46,13 @@ fn a_bundle_contains_a_kit_but_no_solution() {
     let kit = kit();
     let tree = tree::files(&kit, &BundleConfig::default()).expect("the course tree is readable");
     let starter_lines = source_lines(&kit.starter);
-    let mut telling = source_lines(&kit.reference);
-    telling.retain(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !starter_lines.contains(line));
-    assert!(telling.len() > 100, "the solution has too few unique lines");
+    let mut distinctive_lines = source_lines(&kit.reference);
+    distinctive_lines.retain(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !starter_lines.contains(line));
+    assert!(distinctive_lines.len() > 100, "the solution has too few unique lines");
     for (path, bytes) in &tree {
         let text = String::from_utf8_lossy(bytes);
-        let told = text.lines().map(str::trim).find(|line| telling.contains(line));
-        assert_eq!(told, None, "{path} contains a line of the solution");
+        let leaked = text.lines().map(str::trim).find(|line| distinctive_lines.contains(line));
+        assert_eq!(leaked, None, "{path} contains a line of the solution");
         assert!(
             !path.ends_with("secret-seeds.json") && !path.contains("/tests/") || path.starts_with("starter/"),
             "{path}"
@@ -64,29 +64,32 @@ fn a_bundle_contains_a_kit_but_no_solution() {
     assert_eq!(tree["grading/grader/src/interview/tasks.toml"], b"task = []\n");
     assert_eq!(tree.keys().find(|path| path.starts_with("grading/grader/hostile/")), None);
 
-    let place = temp_dir();
-    files::write(&tree, place.path()).expect("the folder is writable");
-    let there = Kit::load(place.path()).expect("a bundle contains a kit");
-    assert_eq!((&there.version, &there.starter), (&kit.version, &kit.starter));
-    assert!(there.reference.is_empty() && there.cores == kit.cores);
+    let folder = temp_dir();
+    files::write(&tree, folder.path()).expect("the folder is writable");
+    let bundled_kit = Kit::load(folder.path()).expect("a bundle contains a kit");
+    assert_eq!((&bundled_kit.version, &bundled_kit.starter), (&kit.version, &kit.starter));
+    assert!(bundled_kit.reference.is_empty() && bundled_kit.cores == kit.cores);
     for (path, bytes) in &tree {
-        for named in included_files(path, &String::from_utf8_lossy(bytes)) {
-            assert!(place.path().join(&named).is_file(), "{path} names {named}, which is not in the bundle");
+        for included in included_files(path, &String::from_utf8_lossy(bytes)) {
+            assert!(
+                folder.path().join(&included).is_file(),
+                "{path} names {included}, which is not in the bundle"
+            );
         }
     }
     // Both workspaces are complete, and neither includes the other's packages as members.
     for (workspace, package) in [("", "grader"), ("starter", "raft")] {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
-        let output = cargo.current_dir(place.path().join(workspace)).output().expect("cargo is installed");
+        let output = cargo.current_dir(folder.path().join(workspace)).output().expect("cargo is installed");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("\"name\":\"{package}\"")));
-        let about: Value = serde_json::from_slice(&output.stdout).expect("the output is JSON");
-        let packages = about["packages"].as_array().expect("the metadata lists packages");
-        for needed in packages.iter().flat_map(|one| one["dependencies"].as_array()).flatten() {
-            let there =
+        let metadata: Value = serde_json::from_slice(&output.stdout).expect("the output is JSON");
+        let packages = metadata["packages"].as_array().expect("the metadata lists packages");
+        for needed in packages.iter().flat_map(|package| package["dependencies"].as_array()).flatten() {
+            let exists =
                 needed["path"].as_str().is_none_or(|path| Path::new(path).join("Cargo.toml").is_file());
-            assert!(there, "{needed} is not in the bundle");
+            assert!(exists, "{needed} is not in the bundle");
         }
     }
 }
@@ -98,19 +101,19 @@ fn config(host: &str, kit: &str) -> Value {
 
 #[test]
 fn each_platform_gets_the_grader_as_an_image_and_its_own_files() {
-    for (host, own) in [
+    for (host, platform_files) in [
         ("classroom50", &["autograder/autograder.py", "autograder/bundle.json", "runtime.json"][..]),
         ("prairielearn", &["question/info.json", "question/question.html", "question/tests/bundle.json"]),
         ("autolab", &["autograde-Makefile", "autograde.tar"]),
     ] {
-        let plan: BundleConfig = serde_json::from_value(config(host, "1")).expect("a configuration");
+        let config: BundleConfig = serde_json::from_value(config(host, "1")).expect("a configuration");
         let grader = files::Files::from([("bundle.json".to_owned(), b"the plan".to_vec())]);
-        let all = hosts::files(grader, &plan, "example/raft").expect("the files fit in memory");
+        let files = hosts::files(grader, &config, "example/raft").expect("the files fit in memory");
         let (image, others): (Vec<&String>, Vec<&String>) =
-            all.keys().partition(|path| path.starts_with("image/"));
+            files.keys().partition(|path| path.starts_with("image/"));
         assert_eq!(image, ["image/Dockerfile", "image/bundle.json"]);
-        assert_eq!(others, own);
-        let text: String = own.iter().map(|path| String::from_utf8_lossy(&all[*path])).collect();
+        assert_eq!(others, platform_files);
+        let text: String = platform_files.iter().map(|path| String::from_utf8_lossy(&files[*path])).collect();
         assert!(text.contains("the plan") && (host == "autolab" || text.contains("example/raft")), "{text}");
     }
 }

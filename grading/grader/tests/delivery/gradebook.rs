@@ -23,15 +23,21 @@ Alice;One;;Alice@example.edu;-;-;1\r
 Bob;Two;;bob@example.edu;3,50;40,00;1\r
 ";
 
-fn filled(file: &[u8], platform: Platform, asked: &[&str]) -> Result<(Vec<u8>, String), CliError> {
-    let asked: Vec<String> = asked.iter().map(|one| (*one).to_owned()).collect();
-    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &asked, false)?;
+fn filled(file: &[u8], platform: Platform, requested: &[&str]) -> Result<(Vec<u8>, String), CliError> {
+    let requested: Vec<String> = requested.iter().map(|text| (*text).to_owned()).collect();
+    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &requested, false)?;
     Ok((bytes, notes.join("\n")))
 }
 
 /// Fills in a valid gradebook. Returns its text and the notes.
-fn fill_text(file: &str, platform: Platform, book: &Gradebook, missing_is_zero: bool) -> (String, String) {
-    let filled = fill(file.as_bytes(), platform, book, &[], missing_is_zero).expect("the gradebook is valid");
+fn fill_text(
+    file: &str,
+    platform: Platform,
+    gradebook: &Gradebook,
+    missing_is_zero: bool,
+) -> (String, String) {
+    let filled =
+        fill(file.as_bytes(), platform, gradebook, &[], missing_is_zero).expect("the gradebook is valid");
     (String::from_utf8(filled.bytes).expect("the output is UTF-8"), filled.notes.join("\n"))
 }
 
@@ -59,9 +65,9 @@ fn moodle_export_preserves_the_number_format() {
 
 #[test]
 fn an_earlier_submission_never_replaces_a_later_one() {
-    let mut book = class();
-    book.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
-    assert!(fill_text(CANVAS, Platform::Canvas, &book, false).0.contains("alice,\"A, B\",3,2.5,"));
+    let mut gradebook = class();
+    gradebook.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
+    assert!(fill_text(CANVAS, Platform::Canvas, &gradebook, false).0.contains("alice,\"A, B\",3,2.5,"));
 }
 
 /// A gradebook may cover only one section, and someone may have dropped the course.
@@ -87,7 +93,7 @@ fn an_ambiguous_name_gets_no_points() {
     let canvas = "Student,ID,Section,Lab 2\n\"Sample, Ana\",1002,A,\n";
     for (number, points) in [("1001", ""), ("1002", "5")] {
         let mut row = ana("sampleana", "", passed);
-        row.member.also = vec![number.to_owned()];
+        row.member.other_ids = vec![number.to_owned()];
         let (text, _) = filled(vec![row], canvas, Platform::Canvas);
         assert!(text.ends_with(&format!("1002,A,{points}\n")), "{number}: {text}");
     }
@@ -99,13 +105,12 @@ fn an_ambiguous_name_gets_no_points() {
 fn gradebook_encodings_are_preserved() {
     let table =
         |name: &str, points: &str| format!("\u{feff}Student;ID;Section;Lab 2\r\n{name};1;A;{points}\r\n");
-    let wide = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-    let (bytes, _) = filled(&wide(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
-    assert_eq!(bytes, wide(table("Álice", "2.5")));
-    let one_byte = |text: String| text.chars().skip(1).map(|letter| letter as u8).collect::<Vec<u8>>();
-    let (bytes, _) =
-        filled(&one_byte(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
-    assert_eq!(bytes, one_byte(table("Álice", "2.5")));
+    let utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let (bytes, _) = filled(&utf16(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
+    assert_eq!(bytes, utf16(table("Álice", "2.5")));
+    let latin1 = |text: String| text.chars().skip(1).map(|ch| ch as u8).collect::<Vec<u8>>();
+    let (bytes, _) = filled(&latin1(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
+    assert_eq!(bytes, latin1(table("Álice", "2.5")));
 }
 
 #[test]
@@ -121,20 +126,20 @@ fn the_instructor_can_select_columns() {
     let (bytes, _) =
         filled(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"]).expect("the column is there");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
-    let two = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
-    let why = |file: &str, asked: &[&str]| {
-        filled(file.as_bytes(), Platform::Canvas, asked).expect_err("the input is invalid").sentence
+    let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
+    let error = |file: &str, requested: &[&str]| {
+        filled(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").sentence
     };
     assert_eq!(
-        why(&two, &[]),
+        error(&ambiguous, &[]),
         "both `Lab 2 quiz (7)` and `Lab 2: Raft (12)` match lab2. Select one with --column 'lab2=Lab 2: \
          Raft (12)'"
     );
     assert_eq!(
-        why(CANVAS, &["lab2=Exam"]),
+        error(CANVAS, &["lab2=Exam"]),
         "unknown column `Exam`; the file contains `Quiz (7)`, `Lab 2: Raft (12)`"
     );
-    assert!(why("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
+    assert!(error("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
 }
 
 #[test]
@@ -147,11 +152,11 @@ fn reports_different_maximum_points() {
 #[test]
 fn reports_columns_that_canvas_ignores() {
     let file = CANVAS.replace("Lab 2: Raft (12)", "Lab 2 Final Score (12)");
-    let why = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").sentence;
+    let error = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").sentence;
     assert!(
-        why.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
-            && why.contains("Rename the assignment"),
-        "{why}"
+        error.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
+            && error.contains("Rename the assignment"),
+        "{error}"
     );
     let file = CANVAS.replace("Quiz (7)", "Override Status quiz (7)");
     let (_, notes) = filled(file.as_bytes(), Platform::Canvas, &[]).expect("Lab 2 is there");
@@ -164,9 +169,12 @@ fn reports_columns_that_canvas_ignores() {
 /// A single grade above the limit would make Moodle reject the whole file.
 #[test]
 fn grades_above_the_moodle_limit_are_left_out() {
-    let high = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
-    let book = Gradebook { rows: vec![high("alice", 105.0), high("bob", 100.0)], ..Gradebook::default() };
-    let text = |file: &str| fill_text(file, Platform::Moodle, &book, false);
+    let passing_row = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
+    let gradebook = Gradebook {
+        rows: vec![passing_row("alice", 105.0), passing_row("bob", 100.0)],
+        ..Gradebook::default()
+    };
+    let text = |file: &str| fill_text(file, Platform::Moodle, &gradebook, false);
     let (table, notes) = text(MOODLE);
     assert!(table.contains("Alice@example.edu;-;-") && table.contains("bob@example.edu;100;"), "{table}");
     assert!(notes.contains("above 100; these cells are unchanged: Alice One (105)"), "{notes}");
@@ -197,13 +205,13 @@ fn nothing_is_zero_applies_to_each_lab() {
     let lab2 = row("alice", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
     let lab3 = row("bob", "", "", &[("lab3a", "lab3a_01", 4.0, Status::Passed)]);
     let held = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
-    let book = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
+    let gradebook = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
     let file =
         "Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
-    for (is_zero, expected) in
+    for (missing_is_zero, expected) in
         [(true, "alice,5,0\nB,2,,bob,0,4\nC,3,,carol,,0\n"), (false, "alice,5,\nB,2,,bob,,4\nC,3,,carol,,\n")]
     {
-        let (text, _) = fill_text(file, Platform::Canvas, &book, is_zero);
+        let (text, _) = fill_text(file, Platform::Canvas, &gradebook, missing_is_zero);
         assert!(text.ends_with(expected), "{text}");
     }
 }

@@ -24,30 +24,35 @@ fn student(id: &str) -> Student {
 /// Creates a student who was graded with secret seeds.
 fn final_run_student(id: &str, first: u64) -> Student {
     let mut student = student(id);
-    student.parts.values_mut().for_each(|part| part.terms.seeds = Seeds { first, count: 10, secret: true });
+    student
+        .parts
+        .values_mut()
+        .for_each(|part| part.conditions.seeds = Seeds { first, count: 10, secret: true });
     student
 }
 
 /// Creates the grades folders for a class that was sharded across `of` machines.
-fn graded_shards(place: &Path, of: u64) -> MergeArguments {
+fn graded_shards(folder: &Path, total: u64) -> MergeArguments {
     let mut folders = Vec::new();
-    for number in 1..=of {
-        let store = Store::create(&place.join(format!("grades-{number}"))).expect("the folder is writable");
+    for number in 1..=total {
+        let store = Store::create(&folder.join(format!("grades-{number}"))).expect("the folder is writable");
         std::fs::create_dir(store.path.join("taken/f")).expect("the folder is writable");
-        let arguments = MachinesArguments { shard: Some(Shard { number, of }), seeds: None };
-        let all = CLASS.map(|id| Submission::from_path(Path::new(id))).to_vec();
-        for one in machines::select_submissions(&arguments, &store, all).expect("the folder is writable") {
-            store.save(&student(&one.id)).expect("the folder is writable");
+        let arguments = MachinesArguments { shard: Some(Shard { number, total }), seeds: None };
+        let submissions = CLASS.map(|id| Submission::from_path(Path::new(id))).to_vec();
+        for submission in
+            machines::select_submissions(&arguments, &store, submissions).expect("the folder is writable")
+        {
+            store.save(&student(&submission.id)).expect("the folder is writable");
         }
         folders.push(store.path);
     }
-    MergeArguments { folders, out: place.join("grades") }
+    MergeArguments { folders, out: folder.join("grades") }
 }
 
 fn merge_error(arguments: &MergeArguments) -> String {
-    let why = machines::merge(arguments).expect_err("the input is invalid").sentence;
+    let error = machines::merge(arguments).expect_err("the input is invalid").sentence;
     assert!(!arguments.out.exists(), "a failed merge must not write anything");
-    why.replace(&*arguments.out.with_file_name("").to_string_lossy(), "")
+    error.replace(&*arguments.out.with_file_name("").to_string_lossy(), "")
 }
 
 #[test]
@@ -57,53 +62,53 @@ fn shard_assignment_is_independent_of_other_submissions() {
         assert!((1..=3).contains(&shard.number));
         assert_eq!(shard, Shard::for_submission(id, 3));
     }
-    assert_eq!("2/8".parse(), Ok(Shard { number: 2, of: 8 }));
+    assert_eq!("2/8".parse(), Ok(Shard { number: 2, total: 8 }));
     assert_eq!("0/4".parse::<Shard>(), Err("machines are numbered from 1; the first one is 1/4".to_owned()));
-    for wrong in ["5/4", "1", "a/b", "1/0"] {
-        assert!(wrong.parse::<Shard>().is_err(), "{wrong}");
+    for invalid in ["5/4", "1", "a/b", "1/0"] {
+        assert!(invalid.parse::<Shard>().is_err(), "{invalid}");
     }
 }
 
 #[test]
 fn a_shard_shows_no_points_for_the_submissions_of_other_shards() {
-    let place = temp_dir();
+    let folder = temp_dir();
 
-    let mut listed = Vec::new();
-    for folder in graded_shards(place.path(), 8).folders {
+    let mut ids = Vec::new();
+    for folder in graded_shards(folder.path(), 8).folders {
         let store = Store::open(&folder).expect("the folder contains grades");
         save_members(&store, &CLASS.map(|id| member(id, id)));
-        listed.extend(write_grades(&store).rows.into_iter().map(|row| row.member.id));
+        ids.extend(write_grades(&store).rows.into_iter().map(|row| row.member.id));
     }
-    listed.sort();
-    assert_eq!(listed, CLASS);
+    ids.sort();
+    assert_eq!(ids, CLASS);
 }
 
 #[test]
 fn merging_combines_the_class_and_keeps_adjustments() {
-    let place = temp_dir();
-    let arguments = graded_shards(place.path(), 3);
+    let folder = temp_dir();
+    let arguments = graded_shards(folder.path(), 3);
     machines::merge(&arguments).expect("the folders are consistent");
     let out = Store::open(&arguments.out).expect("the folder contains grades");
     write_file(out.path.join("adjustments.toml"), "[[adjustment]]\nid = 'bob'\npoints = 2\nwhy = 'kind'\n");
     machines::merge(&arguments).expect("merging is repeatable");
-    let book = load_grades(&out);
+    let gradebook = load_grades(&out);
     let points: Vec<_> =
-        book.rows.iter().map(|row| (row.member.id.as_str(), row.points("").points)).collect();
+        gradebook.rows.iter().map(|row| (row.member.id.as_str(), row.points("").points)).collect();
     let expected = CLASS.map(|id| (id, if id == "bob" { 7.0 } else { 5.0 }));
     assert_eq!(points, expected);
 }
 
 #[test]
 fn decisions_from_every_machine_are_merged() {
-    let place = temp_dir();
-    let arguments = graded_shards(place.path(), 2);
+    let folder = temp_dir();
+    let arguments = graded_shards(folder.path(), 2);
     let decision = |id: &str, verdict| Decision {
         submission: id.to_owned(),
         part: None,
         files: String::new(),
         notes: Vec::new(),
         verdict,
-        why: String::new(),
+        reason: String::new(),
     };
     for (folder, id, verdict) in [(0, "alice", Verdict::Zero), (1, "bob", Verdict::Grade)] {
         let store = Store::open(&arguments.folders[folder]).expect("the folder contains grades");
@@ -114,54 +119,60 @@ fn decisions_from_every_machine_are_merged() {
     for _ in 0..2 {
         machines::merge(&arguments).expect("the folders are consistent");
         let out = Store::open(&arguments.out).expect("the folder contains grades");
-        let all: Vec<Decision> =
+        let decisions: Vec<Decision> =
             out.read_json("settled.json").expect("the data is readable").unwrap_or_default();
-        assert_eq!(all, [decision("alice", Verdict::Zero), decision("bob", Verdict::Grade)]);
+        assert_eq!(decisions, [decision("alice", Verdict::Zero), decision("bob", Verdict::Grade)]);
     }
 }
 
 #[test]
 fn missing_duplicate_and_inconsistent_results_are_rejected() {
-    let place = temp_dir();
-    let all = graded_shards(place.path(), 2);
+    let folder = temp_dir();
+    let arguments = graded_shards(folder.path(), 2);
     let home = Shard::for_submission("alice", 2).number;
     let other = 3 - home;
-    let without =
-        MergeArguments { folders: vec![place.path().join(format!("grades-{other}"))], out: all.out.clone() };
-    let why = merge_error(&without);
+    let incomplete = MergeArguments {
+        folders: vec![folder.path().join(format!("grades-{other}"))],
+        out: arguments.out.clone(),
+    };
+    let error = merge_error(&incomplete);
     assert!(
-        why.starts_with("not graded: alice") && why.contains(&format!("--shard {home}/2 again")),
-        "{why}"
+        error.starts_with("not graded: alice") && error.contains(&format!("--shard {home}/2 again")),
+        "{error}"
     );
 
-    let elsewhere =
-        Store::open(&place.path().join(format!("grades-{other}"))).expect("the folder contains grades");
-    elsewhere.save(&student("alice")).expect("the folder is writable");
-    assert_eq!(merge_error(&all), "alice was graded in both grades-1 and grades-2. Leave one of them out");
-    std::fs::remove_file(elsewhere.path.join("students/alice.json")).expect("the file exists");
+    let other_store =
+        Store::open(&folder.path().join(format!("grades-{other}"))).expect("the folder contains grades");
+    other_store.save(&student("alice")).expect("the folder is writable");
+    assert_eq!(
+        merge_error(&arguments),
+        "alice was graded in both grades-1 and grades-2. Leave one of them out"
+    );
+    std::fs::remove_file(other_store.path.join("students/alice.json")).expect("the file exists");
 
-    let own = Store::open(&place.path().join(format!("grades-{home}"))).expect("the folder contains grades");
+    let home_store =
+        Store::open(&folder.path().join(format!("grades-{home}"))).expect("the folder contains grades");
     let mut alice = student("alice");
-    lab2a(&mut alice).terms.seeds.first = 7;
-    own.save(&alice).expect("the folder is writable");
-    let why = merge_error(&all);
+    lab2a(&mut alice).conditions.seeds.first = 7;
+    home_store.save(&alice).expect("the folder is writable");
+    let error = merge_error(&arguments);
     assert!(
-        why.contains("were graded with different seeds in lab2a. Grade them again with the same settings"),
-        "{why}"
+        error.contains("were graded with different seeds in lab2a. Grade them again with the same settings"),
+        "{error}"
     );
 }
 
 #[test]
 fn final_runs_on_several_machines_need_common_seeds() {
-    let place = temp_dir();
-    let store = Store::create(&place.path().join("grades")).expect("the folder is writable");
-    let alone = MachinesArguments { shard: Some(Shard { number: 1, of: 2 }), seeds: None };
-    let why = machines::import_seeds(&alone, &store, true)
+    let folder = temp_dir();
+    let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
+    let without_seeds = MachinesArguments { shard: Some(Shard { number: 1, total: 2 }), seeds: None };
+    let error = machines::import_seeds(&without_seeds, &store, true)
         .expect_err("machines without shared seeds are rejected")
         .sentence;
-    assert!(why.contains("cargo grade seeds"), "{why}");
+    assert!(error.contains("cargo grade seeds"), "{error}");
     let write = |text: &str| {
-        let file = place.path().join("seeds.json");
+        let file = folder.path().join("seeds.json");
         write_file(&file, text);
         MachinesArguments { seeds: Some(file), ..MachinesArguments::default() }
     };
@@ -173,7 +184,7 @@ fn final_runs_on_several_machines_need_common_seeds() {
     assert_eq!(seeds::publish(&store, &[]).expect("the seeds are readable"), ["lab2a"]);
     machines::import_seeds(&seeds(7), &store, true).expect("the seeds are the same");
     assert_eq!(seeds::published(&store).expect("the seeds are readable"), ["lab2a"]);
-    let why =
+    let error =
         machines::import_seeds(&seeds(8), &store, true).expect_err("different seeds are rejected").sentence;
-    assert!(why.contains("the secret seeds in"), "{why}");
+    assert!(error.contains("the secret seeds in"), "{error}");
 }

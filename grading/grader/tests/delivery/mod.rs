@@ -17,20 +17,20 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
             name: (*name).to_owned(),
             part: (*part).to_owned(),
             points: *points,
-            sentence: "It works.".to_owned(),
+            description: "It works.".to_owned(),
         };
         let result = match status {
             Status::Passed => TestResult::passed(&test),
             status => TestResult::not_passed(&test, *status, "S2 voted twice in term 3."),
         };
-        let terms = GradingConditions {
+        let conditions = GradingConditions {
             kit: "k".to_owned(),
             sandbox: "full".to_owned(),
             seeds: Seeds { first: 0, count: 10, secret: false },
             solved: None,
         };
         let part = student.parts.entry((*part).to_owned()).or_insert_with(|| PartResult {
-            terms,
+            conditions,
             files: "f".to_owned(),
             notes: Vec::new(),
             results: Vec::new(),
@@ -53,11 +53,11 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
 fn class() -> Gradebook {
     let passed = Status::Passed;
     let failed = Status::Failed;
-    let open = Status::NotGraded;
+    let ungraded = Status::NotGraded;
     let rows = vec![
         row("alice", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, failed)]),
         row("bob", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, passed)]),
-        row("carol", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, open)]),
+        row("carol", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, ungraded)]),
         row("dave", "", "", &[]),
     ];
     Gradebook { rows, ..Gradebook::default() }

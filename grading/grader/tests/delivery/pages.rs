@@ -9,8 +9,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// Runs `cargo grade pages` in the grades folder's parent directory, and returns its output.
-fn run_pages(place: &Path, arguments: &[&str]) -> String {
-    run_grade(place, &[&["pages"], arguments].concat()).1
+fn run_pages(folder: &Path, arguments: &[&str]) -> String {
+    run_grade(folder, &[&["pages"], arguments].concat()).1
 }
 
 fn graded_class() -> tempfile::TempDir {
@@ -36,19 +36,22 @@ fn read_archive(path: &Path) -> (Vec<String>, String) {
 fn pages_have_the_names_that_the_platform_expects() {
     let folder = graded_class();
     let class = |names: [&str; 2]| {
-        let place = folder.path().join("class");
-        let _ = std::fs::remove_dir_all(&place);
-        names.iter().for_each(|name| write_file(place.join(name).join("election.rs"), "fn f() {}"));
+        let class = folder.path().join("class");
+        let _ = std::fs::remove_dir_all(&class);
+        names.iter().for_each(|name| write_file(class.join(name).join("election.rs"), "fn f() {}"));
     };
     class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
-    let said = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);
-    assert!(said.contains("canvas.zip contains 2 pages") && said.contains("Re-Upload Submissions"), "{said}");
+    let output = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);
+    assert!(
+        output.contains("canvas.zip contains 2 pages") && output.contains("Re-Upload Submissions"),
+        "{output}"
+    );
     let (names, text) = read_archive(&folder.path().join("canvas.zip"));
     assert_eq!(names, ["alice_1001_50001_grades.html", "bob_1002_50009_grades.html"]);
     assert!(text.contains("<h1>Brown, Alice</h1>"), "{text}");
     class(["Alice_2001_assignsubmission_file_", "Carol_2003_assignsubmission_file_"]);
-    let said = run_pages(folder.path(), &["class"]);
-    assert!(said.contains("no submission in this class belongs to bob"), "{said}");
+    let output = run_pages(folder.path(), &["class"]);
+    assert!(output.contains("no submission in this class belongs to bob"), "{output}");
     let (names, _) = read_archive(&folder.path().join("pages.zip"));
     assert_eq!(names, ["Alice_2001_assignsubmission_file_/grades.html"]);
     class(["alice", "bob"]);
@@ -58,10 +61,13 @@ fn pages_have_the_names_that_the_platform_expects() {
 #[test]
 fn writes_a_list_for_mail_merge() {
     let folder = graded_class();
-    let said = run_pages(folder.path(), &[]);
-    assert!(said.contains("no email address for bob") && said.contains("pages contains 2 pages"), "{said}");
-    let list = std::fs::read_to_string(folder.path().join("pages/pages.csv")).expect("the file exists");
-    assert_eq!(list, "email,name,file\nalice@example.org,\"Brown, Alice\",alice.html\n,bob,bob.html\n");
+    let output = run_pages(folder.path(), &[]);
+    assert!(
+        output.contains("no email address for bob") && output.contains("pages contains 2 pages"),
+        "{output}"
+    );
+    let index_csv = std::fs::read_to_string(folder.path().join("pages/pages.csv")).expect("the file exists");
+    assert_eq!(index_csv, "email,name,file\nalice@example.org,\"Brown, Alice\",alice.html\n,bob,bob.html\n");
     assert!(folder.path().join("pages/alice.html").is_file());
     assert!(run_pages(folder.path(), &[]).contains("pages is not empty. Choose a different folder"));
 }

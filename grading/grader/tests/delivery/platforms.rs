@@ -31,15 +31,15 @@ fn nasty_row() -> Row {
 
 #[test]
 fn gradescope_shows_ungraded_tests_without_a_score_and_hides_the_total() {
-    let book = class();
-    let carol = export_json(Format::Gradescope, &book.rows[2]);
+    let gradebook = class();
+    let carol = export_json(Format::Gradescope, &gradebook.rows[2]);
     let tests = carol["tests"].as_array().expect("the results list tests");
     assert_eq!(tests[0]["score"], 2.5);
     assert_eq!(tests[1]["name"], "lab2b_01 (not graded)");
     assert!(tests[1].get("score").is_none() && tests[1].get("status").is_none(), "{}", tests[1]);
     assert_eq!(tests[2]["visibility"], "hidden");
     assert!(carol.get("score").is_none(), "the platform calculates the total from the tests");
-    let bob = export_json(Format::Gradescope, &book.rows[1]);
+    let bob = export_json(Format::Gradescope, &gradebook.rows[1]);
     let tests = bob["tests"].as_array().expect("the results list tests");
     assert!(tests.iter().all(|test| test.get("visibility").is_none()));
     for format in ["output_format", "test_output_format", "test_name_format"] {
@@ -52,23 +52,23 @@ fn a_hidden_test_does_not_reveal_the_total() {
     let hidden = BTreeSet::from(["lab2b_01".to_owned()]);
     let text =
         render(Format::Gradescope, &class().rows[0], &hidden).expect("the format can represent the results");
-    let told: Value = serde_json::from_str(&text).expect("the output is JSON");
-    assert_eq!((&told["tests"][1]["visibility"], &told["output"]), (&json!("hidden"), &json!("")));
+    let results: Value = serde_json::from_str(&text).expect("the output is JSON");
+    assert_eq!((&results["tests"][1]["visibility"], &results["output"]), (&json!("hidden"), &json!("")));
 }
 
 #[test]
 fn ungraded_tests_are_never_exported_as_zero() {
-    let book = class();
-    let carol = &book.rows[2];
+    let gradebook = class();
+    let carol = &gradebook.rows[2];
     assert_eq!(export_json(Format::Prairielearn, carol)["gradable"], false);
     assert_eq!(export_json(Format::Autolab, carol), json!({ "scores": { "lab2a": 2.5 } }));
-    let waiting = row("dan", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
-    assert_eq!(export_json(Format::Autolab, &waiting), json!({ "scores": { "lab2a": null } }));
+    let ungraded = row("dan", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
+    assert_eq!(export_json(Format::Autolab, &ungraded), json!({ "scores": { "lab2a": null } }));
     for format in [Format::Classroom50, Format::Codegrade] {
-        let why = render(format, carol, &BTreeSet::new())
+        let error = render(format, carol, &BTreeSet::new())
             .expect_err("the format cannot represent ungraded points")
             .sentence;
-        assert!(why.contains("lab2b_01 for carol could not be graded"), "{why}");
+        assert!(error.contains("lab2b_01 for carol could not be graded"), "{error}");
     }
 }
 
@@ -90,10 +90,10 @@ fn the_data_loss_ceiling_applies_on_every_platform() {
     row.student.set_ceilings(None);
     let gradescope = export_json(Format::Gradescope, &row);
     assert_eq!(gradescope["score"], 12.5);
-    let said = gradescope["output"].as_str().unwrap_or_default();
+    let output = gradescope["output"].as_str().unwrap_or_default();
     assert!(
-        said.contains("lab2a is limited to 12.5 of its 25 points") && said.contains("See lab2a_01"),
-        "{said}"
+        output.contains("lab2a is limited to 12.5 of its 25 points") && output.contains("See lab2a_01"),
+        "{output}"
     );
     assert_eq!(export_json(Format::Prairielearn, &row)["score"], 0.5);
     assert_eq!(export_json(Format::Autolab, &row), json!({ "scores": { "lab2a": 12.5 } }));
@@ -107,10 +107,10 @@ fn the_data_loss_ceiling_applies_on_every_platform() {
 
 #[test]
 fn student_text_is_escaped_in_every_format() {
-    let book = Gradebook { rows: vec![nasty_row()], ..Gradebook::default() };
-    let xml = whole::junit(&book).expect("the class can be exported as XML");
+    let gradebook = Gradebook { rows: vec![nasty_row()], ..Gradebook::default() };
+    let xml = whole::junit(&gradebook).expect("the class can be exported as XML");
     assert!(!xml.contains("<script") && !xml.contains(['\u{1b}', '\u{0}', '\u{202e}']), "{xml}");
-    let table = whole::markdown_table(&book);
+    let table = whole::markdown_table(&gradebook);
     assert!(table.contains("\\<script\\>") && table.contains("\\|\\`\\@all\\`"), "{table}");
     for format in [Format::Gradescope, Format::Prairielearn, Format::Autolab] {
         let text =
@@ -122,12 +122,12 @@ fn student_text_is_escaped_in_every_format() {
 #[test]
 fn secret_seeds_and_hidden_tests_stay_secret() {
     let mut row = nasty_row();
-    lab2a(&mut row.student).terms.seeds.secret = true;
-    let shown = for_student(&row, &[]);
-    let result = shown.student.results().next().expect("there is a result");
+    lab2a(&mut row.student).conditions.seeds.secret = true;
+    let visible = for_student(&row, &[]);
+    let result = visible.student.results().next().expect("there is a result");
     assert_eq!((result.seed, result.report.as_deref()), (None, None));
     assert_eq!(result.reason.as_deref(), Some("The reason is shown once grades are published."));
-    assert!(for_student(&row, &["lab2a".to_owned()]).student.results().any(|one| one.report.is_some()));
+    assert!(for_student(&row, &["lab2a".to_owned()]).student.results().any(|result| result.report.is_some()));
     let hidden = BTreeSet::from(["lab2a_01".to_owned()]);
     let autolab = render(Format::Autolab, &row, &hidden).expect("the format can represent the results");
     assert!(!autolab.contains("lab2a_01") && !autolab.contains("script"), "{autolab}");

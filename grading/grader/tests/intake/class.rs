@@ -6,7 +6,7 @@ use grader::intake::{Platform, Submission, extract, find};
 
 #[test]
 fn reads_plain_names() {
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("alice/raft/src/core/election.rs", CODE),
         ("bob.zip", &zip(&[(ELECTION, CODE)])),
         ("Carol O'Hara.tar.gz", &gzip(&tar(&[(ELECTION, CODE)]))),
@@ -15,10 +15,10 @@ fn reads_plain_names() {
         ("class.csv", b"id\nalice\n"),
         ("notes.txt", b"Remember the milk"),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice", "bob", "carol-o-hara", "rf", "zoe"]);
-    assert_eq!(found.notes, ["`notes.txt` is not a submission."]);
-    assert_each_has_election(&found);
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice", "bob", "carol-o-hara", "rf", "zoe"]);
+    assert_eq!(contents.notes, ["`notes.txt` is not a submission."]);
+    assert_each_has_election(&contents);
 }
 
 const CANVAS: [&str; 5] = [
@@ -33,26 +33,26 @@ const CANVAS: [&str; 5] = [
 fn reads_canvas_classes() {
     let lab = zip(&[("raft-lab/raft/src/core/election.rs", CODE)]);
     let bytes = |name: &str| if name.ends_with(".zip") { lab.clone() } else { CODE.to_vec() };
-    let all: Vec<(&str, Vec<u8>)> = CANVAS.iter().map(|name| (*name, bytes(name))).collect();
-    let all: Vec<(&str, &[u8])> = all.iter().map(|(name, bytes)| (*name, &bytes[..])).collect();
-    let export = Fixture::with_files(&[("submissions.zip", &zip(&all))]);
+    let entries: Vec<(&str, Vec<u8>)> = CANVAS.iter().map(|name| (*name, bytes(name))).collect();
+    let entries: Vec<(&str, &[u8])> = entries.iter().map(|(name, bytes)| (*name, &bytes[..])).collect();
+    let export = Fixture::with_files(&[("submissions.zip", &zip(&entries))]);
     // The class can be a folder, a downloaded archive, or an archive inside a folder.
-    for found in [
-        Fixture::with_files(&all).find(),
+    for contents in [
+        Fixture::with_files(&entries).find(),
         export.find(),
         find(&export.path().join("submissions.zip")).expect("a class"),
     ] {
-        assert_eq!(ids(&found), ["alicebrown", "bobclark-1002", "bobclark-1003"]);
-        let [alice, bob, other] = &found.submissions[..] else { panic!("expected three") };
+        assert_eq!(ids(&contents), ["alicebrown", "bobclark-1002", "bobclark-1003"]);
+        let [alice, bob, other] = &contents.submissions[..] else { panic!("expected three") };
         assert!(alice.marked_late && !bob.marked_late && alice.platform == Platform::Canvas);
         assert_eq!(other.submitters[0].identifiers, ["bobclark", "1003"]);
-        let pages: Vec<String> = found.submissions.iter().filter_map(Submission::feedback_path).collect();
+        let pages: Vec<String> = contents.submissions.iter().filter_map(Submission::feedback_path).collect();
         let prefixes = ["alicebrown_LATE_1001_50001", "bobclark_1002_50004", "bobclark_1003_50005"];
         assert_eq!(pages, prefixes.map(|prefix| format!("{prefix}_grades.html")));
-        if found.submissions[0].path.exists() {
-            let taken = extract(bob, &list());
-            assert_eq!(files(&taken), [ELECTION, "raft/src/core/replication.rs"]);
-            assert!(taken.notes.is_empty(), "{taken:?}");
+        if contents.submissions[0].path.exists() {
+            let extracted = extract(bob, &list());
+            assert_eq!(files(&extracted), [ELECTION, "raft/src/core/replication.rs"]);
+            assert!(extracted.notes.is_empty(), "{extracted:?}");
             assert_eq!(files(&extract(alice, &list())), [ELECTION]);
         }
     }
@@ -77,22 +77,28 @@ fn a_file_name_cannot_claim_another_students_identity() {
         ),
         ("LATE_anon_Ab3xY_500040_", "anon_aB3xY_500018_raft.zip"),
     ];
-    let joes = zip(&[(ELECTION, b"joe's")]);
-    let hers = zip(&[(ELECTION, b"hers")]);
+    let joes_archive = zip(&[(ELECTION, b"joe's")]);
+    let victim_archive = zip(&[(ELECTION, b"hers")]);
     for (before, other) in outer {
         for file in inner {
             let name = format!("{before}{file}");
-            let made = Fixture::with_files(&[(&name, &joes), (other, &hers)]);
-            let found = made.find();
-            let mut taken: Vec<Vec<u8>> =
-                found.submissions.iter().map(|one| extract(one, &list()).files[ELECTION].clone()).collect();
-            taken.sort();
-            assert_eq!(taken, [b"hers".to_vec(), b"joe's".to_vec()], "{name}: {:?}", ids(&found));
-            let joe = found.submissions.iter().find(|one| extract(one, &list()).files[ELECTION] == b"joe's");
-            let who = &joe.expect("the entry exists").submitters;
+            let fixture = Fixture::with_files(&[(&name, &joes_archive), (other, &victim_archive)]);
+            let contents = fixture.find();
+            let mut sources: Vec<Vec<u8>> = contents
+                .submissions
+                .iter()
+                .map(|submission| extract(submission, &list()).files[ELECTION].clone())
+                .collect();
+            sources.sort();
+            assert_eq!(sources, [b"hers".to_vec(), b"joe's".to_vec()], "{name}: {:?}", ids(&contents));
+            let joe = contents
+                .submissions
+                .iter()
+                .find(|submission| extract(submission, &list()).files[ELECTION] == b"joe's");
+            let submitters = &joe.expect("the entry exists").submitters;
             assert!(
-                !format!("{who:?}").contains("10016") && !format!("{who:?}").contains("rossi"),
-                "{name}: {who:?}"
+                !format!("{submitters:?}").contains("10016") && !format!("{submitters:?}").contains("rossi"),
+                "{name}: {submitters:?}"
             );
         }
     }
@@ -101,16 +107,19 @@ fn a_file_name_cannot_claim_another_students_identity() {
 #[test]
 fn reads_anonymous_canvas_assignments() {
     let lab = zip(&[("election.rs", CODE)]);
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("anon_aB3xY_50001_lab.zip", &lab),
         ("LATE_anon_7hKpQ_50002_lab.zip", &lab),
         ("anon_23456_50003_election.rs", CODE),
         ("anon_23456_50004_replication.rs", CODE),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["anon_23456", "anon_7hkpq", "anon_ab3xy"]);
-    assert_eq!(found.submissions.iter().map(|one| one.marked_late).collect::<Vec<_>>(), [false, true, false]);
-    assert_eq!(extract(&found.submissions[0], &list()).files.len(), 2);
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["anon_23456", "anon_7hkpq", "anon_ab3xy"]);
+    assert_eq!(
+        contents.submissions.iter().map(|submission| submission.marked_late).collect::<Vec<_>>(),
+        [false, true, false]
+    );
+    assert_eq!(extract(&contents.submissions[0], &list()).files.len(), 2);
 }
 
 /// Canvas numbers repeated submissions in ascending order.
@@ -125,66 +134,66 @@ fn the_last_of_several_canvas_archives_counts() {
         ("garcía_10008_99999_a.zip", "garcía_10008_500020_long name.zip", false),
         ("anon_aB3xY_99999_a.zip", "LATE_anon_aB3xY_500020_b.zip", true),
     ] {
-        let found = Fixture::with_files(&[(first, &old), (second, &new)]).find();
-        let [only] = &found.submissions[..] else {
-            panic!("{first}: expected one submission, found {:?}", ids(&found))
+        let contents = Fixture::with_files(&[(first, &old), (second, &new)]).find();
+        let [submission] = &contents.submissions[..] else {
+            panic!("{first}: expected one submission, found {:?}", ids(&contents))
         };
-        assert_eq!(only.marked_late, late, "{first}");
-        let made = Fixture::with_files(&[(first, &old), (second, &new)]);
-        assert_eq!(extract(&made.find().submissions[0], &list()).files[ELECTION], b"new", "{first}");
+        assert_eq!(submission.marked_late, late, "{first}");
+        let fixture = Fixture::with_files(&[(first, &old), (second, &new)]);
+        assert_eq!(extract(&fixture.find().submissions[0], &list()).files[ELECTION], b"new", "{first}");
     }
     // A file submitted separately at a later time replaces the copy in the archive.
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("garcía_10008_99999_raft.zip", &old),
         ("garcía_10008_500020_election.rs", b"new"),
     ]);
-    let taken = extract(&made.find().submissions[0], &list());
-    assert_eq!((&taken.files[ELECTION][..], &taken.files[server][..]), (&b"new"[..], &b"old"[..]));
+    let extracted = extract(&fixture.find().submissions[0], &list());
+    assert_eq!((&extracted.files[ELECTION][..], &extracted.files[server][..]), (&b"new"[..], &b"old"[..]));
 }
 
 #[test]
 fn reads_moodle_classes() {
     let lab = zip(&[("election.rs", CODE)]);
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("Alice Brown_2001_assignsubmission_file_/lab.zip", &lab),
         ("Bob Clark_2002_assignsubmission_file/core/election.rs", CODE),
         ("Carol Diaz_2003_assignsubmission_file_lab.zip", &lab),
         ("Carol Diaz_2003_assignsubmission_onlinetext_onlinetext.html", b"<p>Here it is</p>"),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice-brown", "bob-clark", "carol-diaz"]);
-    assert_each_has_election(&found);
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice-brown", "bob-clark", "carol-diaz"]);
+    assert_each_has_election(&contents);
 }
 
 #[test]
 fn reads_blackboard_classes_and_keeps_the_last_attempt() {
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip", &zip(&[(ELECTION, b"old")])),
         ("Lab 2_alice_attempt_2026-10-02-09-30-00_lab.zip", &zip(&[(ELECTION, b"new")])),
         ("Lab 2_alice_attempt_2026-10-02-09-30-00.txt", b"Name: Alice Brown (alice)"),
         ("Lab 2_bob_attempt_2026-10-01-21-00-00_election.rs", CODE),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice", "bob"]);
-    assert_eq!(extract(&found.submissions[0], &list()).files[ELECTION], b"new");
-    assert!(found.submissions[0].submitted_at > found.submissions[1].submitted_at);
-    assert_note(&found.notes, "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`");
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice", "bob"]);
+    assert_eq!(extract(&contents.submissions[0], &list()).files[ELECTION], b"new");
+    assert!(contents.submissions[0].submitted_at > contents.submissions[1].submitted_at);
+    assert_note(&contents.notes, "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`");
 }
 
 #[test]
 fn reads_brightspace_classes() {
     let lab = zip(&[("election.rs", CODE)]);
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("397-2557 - Alice Brown - Oct 1, 2026 926 PM/lab.zip", &lab),
         ("397-2557 - Alice Brown - Oct 2, 2026 1159 AM/election.rs", b"new"),
         ("398-2557 - Bob Clark - Okt 1, 2026 926 PM - lab.zip", &lab),
         ("index.html", b"<html>"),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice-brown", "bob-clark"]);
-    assert_eq!(extract(&found.submissions[0], &list()).files[ELECTION], b"new");
-    assert!(found.submissions[0].submitted_at.is_some() && found.submissions[1].submitted_at.is_none());
-    assert_eq!(files(&extract(&found.submissions[1], &list())), [ELECTION]);
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice-brown", "bob-clark"]);
+    assert_eq!(extract(&contents.submissions[0], &list()).files[ELECTION], b"new");
+    assert!(contents.submissions[0].submitted_at.is_some() && contents.submissions[1].submitted_at.is_none());
+    assert_eq!(files(&extract(&contents.submissions[1], &list())), [ELECTION]);
 }
 
 #[test]
@@ -200,8 +209,8 @@ fn common_prefixes_and_suffixes_are_not_names() {
             "{names:?}"
         );
     }
-    let two = [("lab2-alice.zip", CODE), ("lab2-bob.zip", CODE)];
-    assert_eq!(ids(&Fixture::with_files(&two).find()), ["lab2-alice", "lab2-bob"]);
+    let two_students = [("lab2-alice.zip", CODE), ("lab2-bob.zip", CODE)];
+    assert_eq!(ids(&Fixture::with_files(&two_students).find()), ["lab2-alice", "lab2-bob"]);
 }
 
 /// Whatever names students and platforms use, IDs are unique and valid both as shell words and as file names.
@@ -228,16 +237,14 @@ fn ids_are_safe_and_unique() {
     for _ in 0..200 {
         let name = |_| (0..5).map(|_| pieces[next(pieces.len())]).collect::<String>() + "/x/notes.txt";
         let names: Vec<String> = (0..12).map(name).collect();
-        let all: Vec<(&str, &[u8])> = names.iter().map(|name| (name.as_str(), CODE)).collect();
-        let made = Fixture::with_files(&[("class.zip", &zip(&all))]);
-        let Ok(found) = find(&made.path().join("class.zip")) else { continue };
-        let ids = ids(&found);
+        let files: Vec<(&str, &[u8])> = names.iter().map(|name| (name.as_str(), CODE)).collect();
+        let fixture = Fixture::with_files(&[("class.zip", &zip(&files))]);
+        let Ok(contents) = find(&fixture.path().join("class.zip")) else { continue };
+        let ids = ids(&contents);
         let unique: std::collections::BTreeSet<&&str> = ids.iter().collect();
         assert_eq!(unique.len(), ids.len());
         for id in ids {
-            let is_safe = |letter: char| {
-                letter.is_ascii_lowercase() || letter.is_ascii_digit() || "-_".contains(letter)
-            };
+            let is_safe = |ch: char| ch.is_ascii_lowercase() || ch.is_ascii_digit() || "-_".contains(ch);
             assert!(
                 id.chars().all(is_safe) && !id.starts_with(['-', '_']) && (1..40).contains(&id.len()),
                 "{id}"
@@ -253,10 +260,14 @@ fn ids_are_safe_and_unique() {
 fn ids_do_not_depend_on_other_submissions() {
     for names in [["文/x.rs", "闻/x.rs", "温/x.rs"], ["a.b/x.rs", "a b/x.rs", "a-b/x.rs"]] {
         let id_of = |names: &[&str], name: &str| {
-            let all: Vec<(&str, &[u8])> = names.iter().map(|name| (*name, CODE)).collect();
-            let found = Fixture::with_files(&all).find().submissions;
-            let own = name.split('/').next().expect("the path has a folder");
-            found.into_iter().find(|one| one.path.ends_with(own)).expect("the entry exists").id
+            let files: Vec<(&str, &[u8])> = names.iter().map(|name| (*name, CODE)).collect();
+            let submissions = Fixture::with_files(&files).find().submissions;
+            let folder = name.split('/').next().expect("the path has a folder");
+            submissions
+                .into_iter()
+                .find(|submission| submission.path.ends_with(folder))
+                .expect("the entry exists")
+                .id
         };
         for name in &names[..2] {
             assert_eq!(id_of(&names[..2], name), id_of(&names, name), "{name}");
@@ -267,17 +278,17 @@ fn ids_do_not_depend_on_other_submissions() {
 /// Some Windows programs write file names in uppercase.
 #[test]
 fn course_files_are_found_in_any_letter_case() {
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("export/SUBMISSION_METADATA.YML", GRADESCOPE.as_bytes()),
         ("export/submission_301/ELECTION.RS", CODE),
         ("export/submission_302/election.rs", CODE),
         ("export/Class.CSV", b"id\nalice\n"),
         ("Adjustments.toml", b""),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice", "bob"]);
-    assert_eq!(files(&extract(&found.submissions[0], &list())), [ELECTION]);
-    assert_note(&found.notes, "class.csv is in a subfolder of");
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice", "bob"]);
+    assert_eq!(files(&extract(&contents.submissions[0], &list())), [ELECTION]);
+    assert_note(&contents.notes, "class.csv is in a subfolder of");
 }
 
 const GRADESCOPE: &str = "\
@@ -307,23 +318,26 @@ submission_302:
 
 #[test]
 fn reads_gradescope_classes() {
-    let all: &[(&str, &[u8])] = &[
+    let files: &[(&str, &[u8])] = &[
         ("assignment_77_export/submission_metadata.yml", GRADESCOPE.as_bytes()),
         ("assignment_77_export/submission_301/raft/src/core/election.rs", CODE),
         ("assignment_77_export/submission_302/election.rs", CODE),
     ];
-    let packed = Fixture::with_files(&[("export.zip", &zip(all))]);
-    for made in [Fixture::with_files(all), packed] {
-        let found = made.find();
-        assert_eq!(ids(&found), ["alice", "bob"]);
-        let alice = &found.submissions[0];
+    let packed = Fixture::with_files(&[("export.zip", &zip(files))]);
+    for fixture in [Fixture::with_files(files), packed] {
+        let contents = fixture.find();
+        assert_eq!(ids(&contents), ["alice", "bob"]);
+        let alice = &contents.submissions[0];
         assert_eq!(alice.submitters.len(), 2);
         assert_eq!(alice.submitters[0].identifiers, ["alice@example.edu", "Alice Brown", "4001"]);
         assert_eq!(alice.submitters[1].identifiers, ["zoe@example.edu", "Zoë Clark"]);
-        let times: Vec<String> =
-            found.submissions.iter().filter_map(|one| Some(one.submitted_at?.to_string())).collect();
+        let times: Vec<String> = contents
+            .submissions
+            .iter()
+            .filter_map(|submission| Some(submission.submitted_at?.to_string()))
+            .collect();
         assert_eq!(times, ["2026-10-01T21:59:00.123456Z", "2026-10-02T21:59:00Z"]);
-        assert_each_has_election(&found);
+        assert_each_has_election(&contents);
     }
 }
 
@@ -331,65 +345,66 @@ fn reads_gradescope_classes() {
 fn repository_names_are_matched_with_students() {
     let names =
         ["fall-lab-2-alice", "fall-lab-2-bob-b", "fall-lab-2-carol", "fall-lab-2-bob-c", "fall-lab-2-dave"];
-    let made = Fixture::new();
+    let fixture = Fixture::new();
     for name in names {
-        made.add(&format!("lab-2-submissions/{name}/raft/src/core/election.rs"), CODE);
+        fixture.add(&format!("lab-2-submissions/{name}/raft/src/core/election.rs"), CODE);
     }
-    made.add("lab-2-submissions/scores.csv", b"");
-    assert_eq!(ids(&made.find()), ["alice", "bob-b", "bob-c", "carol", "dave"]);
+    fixture.add("lab-2-submissions/scores.csv", b"");
+    assert_eq!(ids(&fixture.find()), ["alice", "bob-b", "bob-c", "carol", "dave"]);
 }
 
 #[test]
 fn reads_a_class_from_a_tar_archive() {
-    let all: &[(&str, &[u8])] = &[
+    let files: &[(&str, &[u8])] = &[
         ("class/alice/raft/src/core/election.rs", CODE),
         ("class/bob.zip", &zip(&[("election.rs", CODE)])),
         // Windows does not allow folders with this name.
         ("class/con/election.rs", CODE),
     ];
-    for bytes in [tar(all), gzip(&tar(all))] {
-        let made = Fixture::with_files(&[("class.tgz", &bytes)]);
-        let found = find(&made.path().join("class.tgz")).expect("a class");
-        assert_eq!(ids(&found), ["alice", "bob", "s-con"]);
-        assert_each_has_election(&found);
+    for bytes in [tar(files), gzip(&tar(files))] {
+        let fixture = Fixture::with_files(&[("class.tgz", &bytes)]);
+        let contents = find(&fixture.path().join("class.tgz")).expect("a class");
+        assert_eq!(ids(&contents), ["alice", "bob", "s-con"]);
+        assert_each_has_election(&contents);
     }
 }
 
 #[test]
 fn a_single_submission_is_a_class_of_one() {
-    let made = Fixture::with_files(&[("alice/Cargo.toml", b""), ("alice/raft/src/core/election.rs", CODE)]);
-    assert_eq!(ids(&made.find()), ["alice"]);
-    assert_eq!(ids(&find(&made.path().join("alice")).expect("a class")), ["alice"]);
+    let fixture =
+        Fixture::with_files(&[("alice/Cargo.toml", b""), ("alice/raft/src/core/election.rs", CODE)]);
+    assert_eq!(ids(&fixture.find()), ["alice"]);
+    assert_eq!(ids(&find(&fixture.path().join("alice")).expect("a class")), ["alice"]);
     let nested = Fixture::with_files(&[("alice/lab/raft/src/core/election.rs", CODE)]);
     assert_eq!(ids(&nested.find()), ["alice"]);
 }
 
 #[test]
 fn stray_files_are_not_submissions() {
-    let made =
+    let fixture =
         Fixture::with_files(&[("alice/election.rs", CODE), ("bob/election.rs", CODE), ("check.rs", CODE)]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice", "bob"]);
-    assert_eq!(found.notes, ["`check.rs` is not a submission."]);
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice", "bob"]);
+    assert_eq!(contents.notes, ["`check.rs` is not a submission."]);
 }
 
 #[test]
 fn a_student_may_be_listed_twice() {
-    let made = Fixture::with_files(&[
+    let fixture = Fixture::with_files(&[
         ("alice/election.rs", CODE),
         ("alice.zip", &zip(&[("election.rs", CODE)])),
         ("bob/election.rs", CODE),
     ]);
-    let found = made.find();
-    assert_eq!(ids(&found), ["alice", "bob"]);
-    assert_note(&found.notes, "newer than");
+    let contents = fixture.find();
+    assert_eq!(ids(&contents), ["alice", "bob"]);
+    assert_note(&contents.notes, "newer than");
 }
 
 #[test]
 fn rejects_paths_without_submissions() {
-    let made = Fixture::with_files(&[("notes.txt", b"")]);
-    let sentence = |path: &std::path::Path| find(path).err().expect("the path is not a class");
-    assert!(sentence(made.path()).contains("no submissions found"));
-    assert!(sentence(&made.path().join("notes.txt")).contains("neither a folder nor an archive"));
-    assert!(sentence(&made.path().join("none")).contains("cannot read"));
+    let fixture = Fixture::with_files(&[("notes.txt", b"")]);
+    let message = |path: &std::path::Path| find(path).err().expect("the path is not a class");
+    assert!(message(fixture.path()).contains("no submissions found"));
+    assert!(message(&fixture.path().join("notes.txt")).contains("neither a folder nor an archive"));
+    assert!(message(&fixture.path().join("none")).contains("cannot read"));
 }

@@ -29,11 +29,11 @@ impl Fixture {
     }
 
     pub(crate) fn with_files(files: &[(&str, &[u8])]) -> Fixture {
-        let made = Fixture::new();
+        let fixture = Fixture::new();
         for (path, bytes) in files {
-            made.add(path, bytes);
+            fixture.add(path, bytes);
         }
-        made
+        fixture
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -79,16 +79,16 @@ pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
 
 /// Asserts that the only lab file in each submission is the election.
 #[track_caller]
-pub(crate) fn assert_each_has_election(found: &ClassContents) {
-    for submission in &found.submissions {
+pub(crate) fn assert_each_has_election(contents: &ClassContents) {
+    for submission in &contents.submissions {
         assert_eq!(files(&intake::extract(submission, &list())), [ELECTION], "{}", submission.id);
     }
 }
 
 /// Reads a single-file submission.
 fn extract_file(name: &str, bytes: &[u8]) -> ExtractedFiles {
-    let made = Fixture::new();
-    let path = made.add(name, bytes);
+    let fixture = Fixture::new();
+    let path = fixture.add(name, bytes);
     intake::extract(&Submission::from_path(&path), &list())
 }
 
@@ -97,12 +97,12 @@ fn extract_folder(files: &[(&str, &[u8])]) -> ExtractedFiles {
     intake::extract(&Submission::from_path(Fixture::with_files(files).path()), &list())
 }
 
-pub(crate) fn ids(found: &ClassContents) -> Vec<&str> {
-    found.submissions.iter().map(|one| one.id.as_str()).collect()
+pub(crate) fn ids(contents: &ClassContents) -> Vec<&str> {
+    contents.submissions.iter().map(|submission| submission.id.as_str()).collect()
 }
 
-pub(crate) fn files(taken: &ExtractedFiles) -> Vec<&str> {
-    taken.files.keys().map(String::as_str).collect()
+pub(crate) fn files(extracted: &ExtractedFiles) -> Vec<&str> {
+    extracted.files.keys().map(String::as_str).collect()
 }
 
 #[track_caller]
@@ -113,8 +113,8 @@ pub(crate) fn assert_note(notes: &[String], words: &str) {
 /// Returns a seeded generator of pseudorandom numbers below a given limit.
 pub(crate) fn random(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed;
-    move |below| {
+    move |limit| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) as usize % below
+        (state >> 33) as usize % limit
     }
 }

@@ -19,18 +19,18 @@ fn the_tree_may_be_at_any_depth() {
         "./raft//src/core/election.rs",
     ] {
         for archive in [zip(&[(path, CODE)]), gzip(&tar(&[(path, CODE)])), tar(&[(path, CODE)])] {
-            let taken = extract_file("lab.zip", &archive);
-            assert_eq!(files(&taken), [ELECTION], "{path}: {taken:?}");
-            assert_eq!(taken.files[ELECTION], CODE);
-            assert_eq!(taken.review_reason, None);
-            assert_eq!(taken.missing.len(), list().files().len() - 1);
+            let extracted = extract_file("lab.zip", &archive);
+            assert_eq!(files(&extracted), [ELECTION], "{path}: {extracted:?}");
+            assert_eq!(extracted.files[ELECTION], CODE);
+            assert_eq!(extracted.review_reason, None);
+            assert_eq!(extracted.missing.len(), list().files().len() - 1);
         }
     }
 }
 
 #[test]
 fn only_listed_files_are_extracted() {
-    let taken = extract_folder(&[
+    let extracted = extract_folder(&[
         (ELECTION, CODE),
         ("raft/src/driver.rs", b"mine"),
         ("raft/src/core/helpers.rs", b"mine"),
@@ -38,64 +38,64 @@ fn only_listed_files_are_extracted() {
         ("Cargo.toml", b"mine"),
         (".cargo/config.toml", b"mine"),
     ]);
-    assert_eq!(files(&taken), [ELECTION]);
-    assert_eq!(taken.ignored, ["raft/src/core/helpers.rs"]);
-    assert!(taken.notes.is_empty(), "{taken:?}");
+    assert_eq!(files(&extracted), [ELECTION]);
+    assert_eq!(extracted.ignored, ["raft/src/core/helpers.rs"]);
+    assert!(extracted.notes.is_empty(), "{extracted:?}");
 }
 
 #[test]
 fn kit_files_are_not_mistaken_for_student_files() {
-    let kits: &[(&str, &[u8])] = &[
+    let kit_files: &[(&str, &[u8])] = &[
         ("tracecheck/src/read.rs", b"kit"),
         ("labrpc/src/tcp/server.rs", b"kit"),
         ("labs/scenario/src/machine.rs", b"kit"),
     ];
-    let whole = extract_folder(&[&[(ELECTION, CODE)], kits].concat());
-    assert_eq!(files(&whole), [ELECTION], "{whole:?}");
-    let crate_alone =
+    let workspace = extract_folder(&[&[(ELECTION, CODE)], kit_files].concat());
+    assert_eq!(files(&workspace), [ELECTION], "{workspace:?}");
+    let single_crate =
         extract_folder(&[("src/core/election.rs", CODE), ("tests/labs/explore/server.rs", b"kit")]);
-    assert_eq!(files(&crate_alone), [ELECTION], "{crate_alone:?}");
+    assert_eq!(files(&single_crate), [ELECTION], "{single_crate:?}");
 }
 
 #[test]
 fn the_copy_in_the_most_complete_tree_counts() {
-    let taken = extract_folder(&[
+    let extracted = extract_folder(&[
         ("backup/raft/src/core/election.rs", b"old"),
         ("work/raft/src/core/election.rs", b"new"),
         ("work/raft/src/core/replication.rs", b"new"),
         ("older/raft/src/core/snapshot.rs", b"kept"),
     ]);
-    assert_eq!(taken.files[ELECTION], b"new");
-    assert_eq!(taken.files["raft/src/core/snapshot.rs"], b"kept");
+    assert_eq!(extracted.files[ELECTION], b"new");
+    assert_eq!(extracted.files["raft/src/core/snapshot.rs"], b"kept");
     assert_note(
-        &taken.notes,
+        &extracted.notes,
         "`work/raft/src/core/election.rs` was used, not `backup/raft/src/core/election.rs`",
     );
 }
 
 #[test]
 fn a_complete_copy_produces_one_note() {
-    let all = list();
+    let student_files = list();
     let mut both = Vec::new();
-    for file in all.files() {
+    for file in student_files.files() {
         both.extend([(format!("lab/{file}"), CODE), (format!("lab copy/{file}"), &b"// Old.\n"[..])]);
     }
     let both: Vec<(&str, &[u8])> = both.iter().map(|(path, bytes)| (path.as_str(), *bytes)).collect();
-    let taken = extract_folder(&both);
-    assert!(taken.files.values().all(|bytes| bytes == CODE));
-    let [note] = &taken.notes[..] else { panic!("expected one note: {taken:?}") };
-    let begin = format!(
+    let extracted = extract_folder(&both);
+    assert!(extracted.files.values().all(|bytes| bytes == CODE));
+    let [note] = &extracted.notes[..] else { panic!("expected one note: {extracted:?}") };
+    let prefix = format!(
         "The submission contains several versions of {} files. For example, `lab/kvclient",
         both.len() / 2
     );
-    assert!(note.starts_with(&begin), "{note}");
+    assert!(note.starts_with(&prefix), "{note}");
 }
 
 #[test]
 fn documents_are_not_read_as_archives() {
-    let taken =
+    let extracted =
         extract_folder(&[(ELECTION, CODE), ("report.docx", b"PK\x03\x04"), ("slides.pptx", b"PK\x03\x04")]);
-    assert!(taken.notes.is_empty() && taken.review_reason.is_none(), "{taken:?}");
+    assert!(extracted.notes.is_empty() && extracted.review_reason.is_none(), "{extracted:?}");
 }
 
 #[test]
@@ -117,12 +117,12 @@ fn text_is_normalized_to_utf8_and_lf_without_changing_the_code() {
     let code = "// é\r\nlet a = \"x\r\ny\";\r\n";
     let plain = "// é\nlet a = \"x\ny\";\n";
     let utf16: Vec<u8> =
-        "\u{feff}".chars().chain(code.chars()).flat_map(|letter| (letter as u16).to_le_bytes()).collect();
+        "\u{feff}".chars().chain(code.chars()).flat_map(|ch| (ch as u16).to_le_bytes()).collect();
     let marked = format!("\u{feff}{code}");
     for bytes in [code.as_bytes(), marked.as_bytes(), &utf16, plain.as_bytes()] {
-        let taken = extract_folder(&[("election.rs", bytes)]);
-        assert_eq!(String::from_utf8_lossy(&taken.files[ELECTION]), plain);
-        assert!(taken.notes.is_empty());
+        let extracted = extract_folder(&[("election.rs", bytes)]);
+        assert_eq!(String::from_utf8_lossy(&extracted.files[ELECTION]), plain);
+        assert!(extracted.notes.is_empty());
     }
     let latin = extract_folder(&[("election.rs", b"fn f() {}\n// \xe9\n")]);
     assert_eq!(latin.files[ELECTION], "fn f() {}\n// \u{fffd}\n".as_bytes());
@@ -140,9 +140,9 @@ fn reads_nested_archives_and_skips_metadata() {
         ("target/debug/build/x/election.rs", b"generated"),
         ("report.pdf", b"%PDF"),
     ]);
-    let taken = extract_file("alice.zip", &outer);
-    assert_eq!(taken.files[ELECTION], CODE);
-    assert!(taken.notes.is_empty(), "{taken:?}");
+    let extracted = extract_file("alice.zip", &outer);
+    assert_eq!(extracted.files[ELECTION], CODE);
+    assert!(extracted.notes.is_empty(), "{extracted:?}");
     // One nested archive is common. Deeper ones are ignored.
     let deeper = extract_file("alice.zip", &zip(&[("a.zip", &outer)]));
     assert!(deeper.files.is_empty() && deeper.review_reason.is_some());
@@ -153,15 +153,15 @@ fn reads_nested_archives_and_skips_metadata() {
 
 #[test]
 fn an_empty_file_counts_as_missing() {
-    let taken = extract_folder(&[("raft/src/core/election.rs", b" \n"), ("raft/src/core/read.rs", CODE)]);
-    assert!(taken.missing.contains(&ELECTION.to_owned()));
-    assert_note(&taken.notes, "election.rs is empty");
+    let extracted = extract_folder(&[("raft/src/core/election.rs", b" \n"), ("raft/src/core/read.rs", CODE)]);
+    assert!(extracted.missing.contains(&ELECTION.to_owned()));
+    assert_note(&extracted.notes, "election.rs is empty");
 }
 
 #[test]
 fn a_submission_without_student_files_is_held_for_review() {
-    let taken = extract_folder(&[("essay.txt", b"Dear teacher")]);
-    let reason = taken.review_reason.expect("a submission without lab files needs review");
+    let extracted = extract_folder(&[("essay.txt", b"Dear teacher")]);
+    let reason = extracted.review_reason.expect("a submission without lab files needs review");
     assert!(reason.contains("contains none of the lab files"));
 }
 
@@ -169,11 +169,11 @@ fn a_submission_without_student_files_is_held_for_review() {
 #[test]
 fn own_core_replaces_the_guided_files_of_a_submission() {
     for path in [OWN_CORE, "own_core.rs", "core/own_core (1).rs"] {
-        let taken = extract_folder(&[(path, CODE), ("raft/src/core/election.rs", b"// Given up.\n")]);
-        assert_eq!(files(&taken), [OWN_CORE], "{taken:?}");
+        let extracted = extract_folder(&[(path, CODE), ("raft/src/core/election.rs", b"// Given up.\n")]);
+        assert_eq!(files(&extracted), [OWN_CORE], "{extracted:?}");
         assert!(
-            taken.review_reason.is_none() && !taken.missing.iter().any(|file| file == ELECTION),
-            "{taken:?}"
+            extracted.review_reason.is_none() && !extracted.missing.iter().any(|file| file == ELECTION),
+            "{extracted:?}"
         );
     }
 }

@@ -24,9 +24,9 @@ fn tar_with(kind: tar::EntryType, name: &[u8], link: &str, size: u64, bytes: &[u
 }
 
 #[track_caller]
-fn assert_extracted_with_note(taken: &ExtractedFiles, words: &str) {
-    assert_eq!(files(taken), [ELECTION], "{taken:?}");
-    assert_note(&taken.notes, words);
+fn assert_extracted_with_note(extracted: &ExtractedFiles, words: &str) {
+    assert_eq!(files(extracted), [ELECTION], "{extracted:?}");
+    assert_note(&extracted.notes, words);
 }
 
 #[test]
@@ -37,11 +37,11 @@ fn reads_every_form_of_autolabs_download() {
         ["2_ana_f@example.org_raft_lab.zip", "10_ana_f@example.org_raft_lab.zip"],
         ["ana_f@example.org_ana_f@example.org_2_handin.zip", "ana_f@example.org_10_handin.zip"],
     ] {
-        let made = Fixture::with_files(&names.map(|name| (name, &lab[..])));
-        let found = made.find();
-        let [ana] = &found.submissions[..] else { panic!("{names:?}: {:?}", ids(&found)) };
+        let fixture = Fixture::with_files(&names.map(|name| (name, &lab[..])));
+        let contents = fixture.find();
+        let [ana] = &contents.submissions[..] else { panic!("{names:?}: {:?}", ids(&contents)) };
         assert_eq!(ana.submitters[0].identifiers, ["ana_f@example.org"]);
-        assert_note(&found.notes, &format!("`{}` was used", names[1]));
+        assert_note(&contents.notes, &format!("`{}` was used", names[1]));
     }
 }
 
@@ -71,45 +71,45 @@ fn links_pipes_and_devices_in_archives_are_ignored() {
 #[test]
 fn paths_outside_the_archive_are_harmless() {
     for name in ["../../raft/src/core/read.rs", "/raft/src/core/read.rs", "C:\\raft\\src\\core\\read.rs"] {
-        let taken = extract_file("a.zip", &zip(&[(name, CODE)]));
-        assert_eq!(files(&taken), ["raft/src/core/read.rs"]);
-        assert_note(&taken.notes, "points outside the archive");
-        let taken =
+        let extracted = extract_file("a.zip", &zip(&[(name, CODE)]));
+        assert_eq!(files(&extracted), ["raft/src/core/read.rs"]);
+        assert_note(&extracted.notes, "points outside the archive");
+        let extracted =
             extract_file("a.tar", &tar_with(tar::EntryType::Regular, name.as_bytes(), "", 4, b"code"));
-        assert_eq!(taken.files.len(), 2);
-        assert_note(&taken.notes, "points outside the archive");
+        assert_eq!(extracted.files.len(), 2);
+        assert_note(&extracted.notes, "points outside the archive");
     }
 }
 
 #[test]
 fn names_with_invalid_or_control_characters_are_escaped() {
-    let taken =
+    let extracted =
         extract_file("a.tar", &tar_with(tar::EntryType::Regular, b"L\xf6sung/core/read.rs", "", 4, b"code"));
-    assert_eq!(files(&taken), [ELECTION, "raft/src/core/read.rs"]);
+    assert_eq!(files(&extracted), [ELECTION, "raft/src/core/read.rs"]);
     let name = "\u{1b}[2J\u{202e}/snapshot.rs";
-    let taken = extract_file("a.zip", &zip(&[(name, CODE), ("election.rs", CODE)]));
-    assert!(taken.notes.iter().all(|note| !note.contains(['\u{1b}', '\u{202e}'])), "{taken:?}");
+    let extracted = extract_file("a.zip", &zip(&[(name, CODE), ("election.rs", CODE)]));
+    assert!(extracted.notes.iter().all(|note| !note.contains(['\u{1b}', '\u{202e}'])), "{extracted:?}");
 }
 
 #[test]
 fn duplicate_entries_resolve_to_the_last_or_exact_match() {
     let twice = tar(&[(ELECTION, b"old"), (ELECTION, b"new")]);
     assert_eq!(extract_file("a.tar", &twice).files[ELECTION], b"new");
-    let letters = zip(&[
+    let mixed_case = zip(&[
         ("raft/src/core/Election.rs", b"old"),
         (ELECTION, b"new"),
         ("Raft/src/core/election.rs", b"old"),
     ]);
-    let taken = extract_file("a.zip", &letters);
-    assert_eq!(taken.files[ELECTION], b"new");
-    assert_note(&taken.notes, "several versions of");
+    let extracted = extract_file("a.zip", &mixed_case);
+    assert_eq!(extracted.files[ELECTION], b"new");
+    assert_note(&extracted.notes, "several versions of");
 }
 
 #[test]
 fn damaged_and_unsupported_files_are_held_for_review() {
     let noise: Vec<u8> =
         (0..20_000_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
-    let whole = zip(&[(ELECTION, &noise)]);
+    let intact = zip(&[(ELECTION, &noise)]);
     let packed = gzip(&tar(&[("x", &noise), (ELECTION, CODE)]));
     let mut encrypted = zip::ZipWriter::new(Cursor::new(Vec::new()));
     encrypted.start_file(ELECTION, SimpleFileOptions::default()).expect("a file");
@@ -121,7 +121,7 @@ fn damaged_and_unsupported_files_are_held_for_review() {
         .expect("the archive has a central directory");
     (encrypted[6], encrypted[entry + 8]) = (1, 1);
     for (bytes, words) in [
-        (&whole[..whole.len() / 2], "is damaged"),
+        (&intact[..intact.len() / 2], "is damaged"),
         (&packed[..packed.len() / 2], "is damaged"),
         (&encrypted, "is encrypted"),
         (b"Rar!\x1a\x07\x01\0", "is a RAR archive"),
@@ -131,9 +131,12 @@ fn damaged_and_unsupported_files_are_held_for_review() {
         (b"", "not an archive"),
         (&gzip(CODE), "is compressed, but not an archive"),
     ] {
-        let taken = extract_file("lab.zip", bytes);
-        assert!(taken.files.is_empty(), "{words}: {taken:?}");
-        assert!(taken.review_reason.as_ref().is_some_and(|why| why.contains(words)), "{words}: {taken:?}");
+        let extracted = extract_file("lab.zip", bytes);
+        assert!(extracted.files.is_empty(), "{words}: {extracted:?}");
+        assert!(
+            extracted.review_reason.as_ref().is_some_and(|reason| reason.contains(words)),
+            "{words}: {extracted:?}"
+        );
     }
 }
 
@@ -141,49 +144,53 @@ fn damaged_and_unsupported_files_are_held_for_review() {
 fn decompression_bombs_and_huge_numbers_of_files_are_limited() {
     let zeros = vec![0; 64 << 20];
     // A decompression bomb named like a student file is read only up to the source file size limit.
-    let taken = extract_file("a.zip", &zip(&[("raft/src/core/read.rs", &zeros), (ELECTION, CODE)]));
-    assert_extracted_with_note(&taken, "larger than 1 MiB");
-    assert!(taken.review_reason.is_some(), "what was too large may have been the student's work");
-    let many: Vec<String> = (0..2_000).map(|number| format!("{number}/election.rs")).collect();
-    let many: Vec<(&str, &[u8])> = many.iter().map(|name| (name.as_str(), CODE)).collect();
+    let extracted = extract_file("a.zip", &zip(&[("raft/src/core/read.rs", &zeros), (ELECTION, CODE)]));
+    assert_extracted_with_note(&extracted, "larger than 1 MiB");
+    assert!(extracted.review_reason.is_some(), "what was too large may have been the student's work");
+    let paths: Vec<String> = (0..2_000).map(|number| format!("{number}/election.rs")).collect();
+    let entries: Vec<(&str, &[u8])> = paths.iter().map(|name| (name.as_str(), CODE)).collect();
     assert_note(
-        &extract_file("a.zip", &zip(&many)).notes,
+        &extract_file("a.zip", &zip(&entries)).notes,
         "More than 500 files have the same name as a lab file",
     );
-    let crowd = "x/".repeat(300);
-    let taken = extract_file("a.tar", &tar(&[(&format!("{crowd}election.rs"), CODE)]));
-    assert_eq!(files(&taken), [ELECTION]);
+    let deep_folder = "x/".repeat(300);
+    let extracted = extract_file("a.tar", &tar(&[(&format!("{deep_folder}election.rs"), CODE)]));
+    assert_eq!(files(&extracted), [ELECTION]);
     // A long-name record that claims to be a gigabyte long but is truncated.
-    let named = tar_with(tar::EntryType::GNULongName, b"././@LongLink", "", 1 << 30, b"x");
-    assert!(extract_file("a.tar", &named).review_reason.is_some());
+    let long_name = tar_with(tar::EntryType::GNULongName, b"././@LongLink", "", 1 << 30, b"x");
+    assert!(extract_file("a.tar", &long_name).review_reason.is_some());
 }
 
 #[cfg(unix)]
 #[test]
 fn an_archive_that_claims_billions_of_files_is_rejected() {
-    let real = zip(&[(ELECTION, CODE)]);
-    let list_at =
-        real.windows(4).position(|four| four == b"PK\x01\x02").expect("the archive has a central directory");
+    let archive = zip(&[(ELECTION, CODE)]);
+    let directory_offset = archive
+        .windows(4)
+        .position(|four| four == b"PK\x01\x02")
+        .expect("the archive has a central directory");
     // The file is large enough to hold this many entries, so the zip crate would reserve memory for them. It is sparse,
     // so only the tail uses disk space.
-    let claimed = 1_u64 << 30;
-    let length_of_all = claimed * 48;
-    let mut end = real[list_at..real.len() - 22].to_vec();
+    let claimed_entries = 1_u64 << 30;
+    let tail_offset = claimed_entries * 48;
+    let mut end = archive[directory_offset..archive.len() - 22].to_vec();
     let length = end.len() as u64;
     let mut add = |bytes: &[u8]| end.extend(bytes);
     add(b"PK\x06\x06");
     add(&44_u64.to_le_bytes());
     add(&[45, 0, 45, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-    [claimed, claimed, length, claimed].iter().for_each(|number| add(&number.to_le_bytes()));
+    [claimed_entries, claimed_entries, length, claimed_entries]
+        .iter()
+        .for_each(|number| add(&number.to_le_bytes()));
     add(b"PK\x06\x07\0\0\0\0");
-    add(&(length_of_all + length).to_le_bytes());
+    add(&(tail_offset + length).to_le_bytes());
     add(&1_u32.to_le_bytes());
     add(b"PK\x05\x06\0\0\0\0\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\0\0");
     use std::io::{Seek, SeekFrom};
-    let made = Fixture::new();
-    let path = made.add("a.zip", b"PK\x03\x04");
+    let fixture = Fixture::new();
+    let path = fixture.add("a.zip", b"PK\x03\x04");
     let mut file = std::fs::OpenOptions::new().write(true).open(&path).expect("the file exists");
-    file.seek(SeekFrom::Start(length_of_all)).expect("the file system supports sparse files");
+    file.seek(SeekFrom::Start(tail_offset)).expect("the file system supports sparse files");
     file.write_all(&end).expect("the file is writable");
     assert_note(&extract(&Submission::from_path(&path), &list()).notes, "`a.zip` is damaged");
 }
@@ -191,18 +198,18 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
 #[test]
 fn damaged_archives_never_cause_a_panic() {
     let inner = zip(&[("core/read.rs", CODE)]);
-    let all: &[(&str, &[u8])] = &[(ELECTION, CODE), ("more.zip", &inner)];
+    let files: &[(&str, &[u8])] = &[(ELECTION, CODE), ("more.zip", &inner)];
     let mut next = random(1);
-    for archive in [zip(all), tar(all), gzip(&tar(all))] {
+    for archive in [zip(files), tar(files), gzip(&tar(files))] {
         for _ in 0..150 {
             let mut changed = archive.clone();
             for _ in 0..=next(4) {
-                let at = next(changed.len());
-                changed[at] = next(256) as u8;
+                let index = next(changed.len());
+                changed[index] = next(256) as u8;
             }
             changed.truncate(changed.len() - next(2) * next(archive.len()));
-            let taken = extract_file("a.zip", &changed);
-            assert!(taken.review_reason.is_some() || !taken.files.is_empty(), "{taken:?}");
+            let extracted = extract_file("a.zip", &changed);
+            assert!(extracted.review_reason.is_some() || !extracted.files.is_empty(), "{extracted:?}");
         }
     }
 }
@@ -211,27 +218,30 @@ fn damaged_archives_never_cause_a_panic() {
 #[test]
 fn links_and_pipes_in_folders_are_ignored() {
     let outside = Fixture::with_files(&[("read.rs", b"another student's")]);
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
-    let core = made.path().join("raft/src/core");
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
+    let core = fixture.path().join("raft/src/core");
     std::os::unix::fs::symlink(outside.path().join("read.rs"), core.join("read.rs")).expect("a link");
-    std::os::unix::fs::symlink(outside.path(), made.path().join("core")).expect("a link");
+    std::os::unix::fs::symlink(outside.path(), fixture.path().join("core")).expect("a link");
     let pipe = std::process::Command::new("mkfifo")
         .arg(core.join("snapshot.rs"))
         .status()
         .expect("mkfifo is installed");
     assert!(pipe.success());
-    let taken = extract(&Submission::from_path(made.path()), &list());
-    assert_extracted_with_note(&taken, "raft/src/core/read.rs` is a link");
-    assert_note(&taken.notes, "`raft/src/core/snapshot.rs` is neither a file nor a folder");
+    let extracted = extract(&Submission::from_path(fixture.path()), &list());
+    assert_extracted_with_note(&extracted, "raft/src/core/read.rs` is a link");
+    assert_note(&extracted.notes, "`raft/src/core/snapshot.rs` is neither a file nor a folder");
 }
 
 #[cfg(unix)]
 #[test]
 fn sparse_files_are_not_read() {
-    let made = Fixture::with_files(&[(ELECTION, CODE)]);
-    let huge = std::fs::File::create(made.path().join("raft/src/core/read.rs")).expect("a file");
+    let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
+    let huge = std::fs::File::create(fixture.path().join("raft/src/core/read.rs")).expect("a file");
     huge.set_len(1 << 40).expect("the file system supports sparse files");
-    assert_extracted_with_note(&extract(&Submission::from_path(made.path()), &list()), "larger than 1 MiB");
+    assert_extracted_with_note(
+        &extract(&Submission::from_path(fixture.path()), &list()),
+        "larger than 1 MiB",
+    );
 }
 
 #[test]

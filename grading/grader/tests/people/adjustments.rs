@@ -15,7 +15,7 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     let alice = adjustment("alice", "lab2b", 2.5);
     assert_eq!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::New));
     assert!(
-        matches!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::Duplicate(known)) if known.date.is_some())
+        matches!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::Duplicate(existing)) if existing.date.is_some())
     );
     let path = grades.join("adjustments.toml");
     let text = std::fs::read_to_string(&path).expect("the file exists");
@@ -25,9 +25,15 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(AppendOutcome::New));
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
-    let all = Adjustments::load(grades).expect("the data is readable");
-    assert_eq!(all.for_id("alice").map(|one| one.points).collect::<Vec<_>>(), [2.5, -1.0]);
-    assert_eq!(all.for_id("bob").map(|one| one.part.as_str()).collect::<Vec<_>>(), ["total"]);
+    let adjustments = Adjustments::load(grades).expect("the data is readable");
+    assert_eq!(
+        adjustments.for_id("alice").map(|adjustment| adjustment.points).collect::<Vec<_>>(),
+        [2.5, -1.0]
+    );
+    assert_eq!(
+        adjustments.for_id("bob").map(|adjustment| adjustment.part.as_str()).collect::<Vec<_>>(),
+        ["total"]
+    );
 }
 
 #[test]
@@ -35,18 +41,21 @@ fn accepts_other_spellings_of_values() {
     let folder = temp_dir();
     let text = "[[adjustment]]\nid = 4001\npart\u{a0}= \"Total.\"\npoints = \"+2,5\"\nwhy = \"Bonus\"\ndate = 2026-10-12\n";
     write_file(folder.path().join("adjustments.toml"), text);
-    let all = Adjustments::load(folder.path()).expect("the data is readable").all;
+    let adjustments = Adjustments::load(folder.path()).expect("the data is readable").entries;
     let date = Some("2026-10-12".to_owned());
-    assert_eq!(all, [Adjustment { why: "Bonus".to_owned(), date, ..adjustment("4001", "total", 2.5) }]);
+    assert_eq!(
+        adjustments,
+        [Adjustment { reason: "Bonus".to_owned(), date, ..adjustment("4001", "total", 2.5) }]
+    );
 }
 
 #[test]
 fn errors_include_the_line_number() {
     let folder = temp_dir();
     write_file(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n");
-    let why = Adjustments::append(folder.path(), adjustment("alice", "total", 1.0))
+    let error = Adjustments::append(folder.path(), adjustment("alice", "total", 1.0))
         .expect_err("the input is invalid");
-    assert!(why.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{why}");
+    assert!(error.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{error}");
 }
 
 #[test]
@@ -64,7 +73,7 @@ fn reads_points_as_people_type_them() {
     for (text, number) in [("+5", 5.0), ("-2.5", -2.5), ("−2,5", -2.5), (" 3 ", 3.0)] {
         assert_eq!(parse_points(text), Ok(number));
     }
-    for wrong in ["five", "", "inf", "NaN", "1.000,5"] {
-        assert!(parse_points(wrong).is_err(), "{wrong}");
+    for invalid in ["five", "", "inf", "NaN", "1.000,5"] {
+        assert!(parse_points(invalid).is_err(), "{invalid}");
     }
 }

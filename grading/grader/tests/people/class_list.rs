@@ -8,14 +8,14 @@ use grader::people::Rubric;
 
 #[track_caller]
 fn assert_same_class(text: &str) {
-    let list = ClassList::parse(text).unwrap_or_else(|why| panic!("class.csv{why}\n{text}"));
-    assert_eq!(list.people, class().people, "{text}");
+    let class_list = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error}\n{text}"));
+    assert_eq!(class_list.people, class().people, "{text}");
 }
 
 #[track_caller]
 fn assert_rejected(text: &str, words: &str) {
-    let why = ClassList::parse(text).expect_err("the class list is invalid");
-    assert!(why.contains(words), "expected `{words}` in: {why}");
+    let error = ClassList::parse(text).expect_err("the class list is invalid");
+    assert!(error.contains(words), "expected `{words}` in: {error}");
 }
 
 #[test]
@@ -46,9 +46,9 @@ fn reads_common_variants_of_the_file() {
     assert_same_class(&CLASS.replace("1.5", "\"1,5\""));
     assert_same_class(&CLASS.replace("bob,", " bob\u{a0},"));
     assert_same_class(&format!("{CLASS}alice,Alice Brown,alice@example.edu,A,red,0\n"));
-    let turned: Vec<String> =
+    let reversed: Vec<String> =
         CLASS.lines().map(|line| line.split(',').rev().collect::<Vec<_>>().join(",")).collect();
-    assert_same_class(&turned.join("\n"));
+    assert_same_class(&reversed.join("\n"));
 }
 
 #[test]
@@ -59,13 +59,16 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 \"Brown, Alice\",1001,00417,alice,Lab A,
 \"Student, Test\",1099,,f00d,Lab A,
 ";
-    let list = ClassList::parse(canvas).expect("a Canvas export is valid");
-    let [alice] = &list.people[..] else { panic!("expected one person: {list:?}") };
+    let class_list = ClassList::parse(canvas).expect("a Canvas export is valid");
+    let [alice] = &class_list.people[..] else { panic!("expected one person: {class_list:?}") };
     assert_eq!((alice.id.as_str(), alice.name.as_str()), ("1001", "Brown, Alice"));
     assert_eq!(alice.other_ids, ["00417", "alice"]);
     let roster = "username,first_name,last_name,email,section,github_id\nalice,Alice,Brown,,A,5001\n";
-    let list = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
-    assert_eq!((list.people[0].id.as_str(), list.people[0].name.as_str()), ("alice", "Alice Brown"));
+    let class_list = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
+    assert_eq!(
+        (class_list.people[0].id.as_str(), class_list.people[0].name.as_str()),
+        ("alice", "Alice Brown")
+    );
     let moodle = "First name,Surname,ID number,Email address\nAlice,Brown,417,alice@example.edu\n";
     assert_eq!(ClassList::parse(moodle).expect("a Moodle export is valid").people[0].name, "Alice Brown");
 }
@@ -73,9 +76,9 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 #[test]
 fn reads_numbers_in_spreadsheet_formats() {
     let ids = |cell: &str| {
-        let list = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
-        let list = ClassList::parse(&list).expect("a list");
-        (list.people[0].id.clone(), list.people[0].other_ids.clone())
+        let class_csv = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
+        let class_list = ClassList::parse(&class_csv).expect("a list");
+        (class_list.people[0].id.clone(), class_list.people[0].other_ids.clone())
     };
     for cell in ["1,001", "1 001", "1'001", "1.001E+03", "1001.0", "１００１"] {
         assert_eq!(ids(cell).0, "1001", "{cell}");
@@ -86,8 +89,8 @@ fn reads_numbers_in_spreadsheet_formats() {
     }
     assert_eq!(ids("0.123").0, "0.123");
     // Summary rows below a table are not students.
-    let list = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
-    assert_eq!(list.people.len(), 3, "{list:?}");
+    let class_list = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
+    assert_eq!(class_list.people.len(), 3, "{class_list:?}");
 }
 
 #[test]
@@ -121,8 +124,8 @@ Ana,Frost,1003,ana@example.org,No groups
 ";
 
 /// Returns each person's group.
-fn groups(list: &ClassList) -> Vec<&str> {
-    list.people.iter().map(|person| person.group.as_str()).collect()
+fn groups(class_list: &ClassList) -> Vec<&str> {
+    class_list.people.iter().map(|person| person.group.as_str()).collect()
 }
 
 #[test]
@@ -139,22 +142,26 @@ fn the_rubric_selects_the_team_among_several_groups() {
         "{unclear:?}"
     );
     let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
-    let list = ClassList::load(&path, &with_teams("team")).expect("a list");
-    assert_eq!((groups(&list), list.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
-    let slip = ClassList::load(&path, &with_teams("Taem")).expect("a list");
+    let class_list = ClassList::load(&path, &with_teams("team")).expect("a list");
+    assert_eq!((groups(&class_list), class_list.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
+    let misspelled = ClassList::load(&path, &with_teams("Taem")).expect("a list");
     assert!(
-        slip.notes[0].contains("no group name starts with `Taem`") && groups(&slip) == ["", "", ""],
-        "{slip:?}"
+        misspelled.notes[0].contains("no group name starts with `Taem`")
+            && groups(&misspelled) == ["", "", ""],
+        "{misspelled:?}"
     );
 }
 
 #[test]
 fn a_comma_may_be_part_of_a_group_name() {
-    let list = "id;group\na;Smith, Jones\nb;Smith, Jones\nc;Other\n";
-    assert_eq!(groups(&ClassList::parse(list).expect("a list")), ["Smith, Jones", "Smith, Jones", "Other"]);
-    let list = "id;team\na;Red, Lab 1\nb;Red, Lab 2\n";
-    let list = ClassList::parse(list).expect("a list");
-    assert!(list.notes[0].contains("it is unclear which groups are teams"), "{list:?}");
+    let class_csv = "id;group\na;Smith, Jones\nb;Smith, Jones\nc;Other\n";
+    assert_eq!(
+        groups(&ClassList::parse(class_csv).expect("a list")),
+        ["Smith, Jones", "Smith, Jones", "Other"]
+    );
+    let class_csv = "id;team\na;Red, Lab 1\nb;Red, Lab 2\n";
+    let class_list = ClassList::parse(class_csv).expect("a list");
+    assert!(class_list.notes[0].contains("it is unclear which groups are teams"), "{class_list:?}");
 }
 
 #[test]
@@ -167,10 +174,13 @@ Zoe,Quell,3,zoe@example.org,Student
 Ola,Krog,4,ola@example.org,\"Student, TA\"
 Ivo,Lund,5,ivo@example.org,Hilfskraft
 ";
-    let list = ClassList::parse(gradescope).expect("a list");
-    assert_eq!(list.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(), ["3", "4", "5"]);
-    assert!(list.notes[0].contains("skipped 2 people with a staff role"), "{list:?}");
-    assert!(list.notes[1].contains("unknown role `Hilfskraft`"), "{list:?}");
+    let class_list = ClassList::parse(gradescope).expect("a list");
+    assert_eq!(
+        class_list.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
+        ["3", "4", "5"]
+    );
+    assert!(class_list.notes[0].contains("skipped 2 people with a staff role"), "{class_list:?}");
+    assert!(class_list.notes[1].contains("unknown role `Hilfskraft`"), "{class_list:?}");
 }
 
 #[test]
@@ -182,12 +192,12 @@ fn reads_common_encodings() {
         write_file(&path, bytes);
         assert_eq!(ClassList::load(&path, &Rubric::default()).expect("a list").people, class().people);
     }
-    let latin: Vec<u8> = CLASS.chars().map(|letter| letter as u8).collect();
+    let latin: Vec<u8> = CLASS.chars().map(|ch| ch as u8).collect();
     write_file(&path, latin);
-    let why = ClassList::load(&path, &Rubric::default()).expect_err("the encoding is unknown");
+    let error = ClassList::load(&path, &Rubric::default()).expect_err("the encoding is unknown");
     assert!(
-        why.starts_with("class.csv, line 4 is not valid UTF-8") && why.contains("save it as UTF-8"),
-        "{why}"
+        error.starts_with("class.csv, line 4 is not valid UTF-8") && error.contains("save it as UTF-8"),
+        "{error}"
     );
 }
 
@@ -216,10 +226,14 @@ fn arbitrary_text_never_causes_a_panic() {
     for _ in 0..1_500 {
         let text: String = (0..24).map(|_| pieces[next(pieces.len())]).collect();
         match ClassList::parse(&text) {
-            Ok(list) => {
-                assert!(!list.people.is_empty() && list.people.iter().all(|one| !one.id.is_empty()), "{text}")
+            Ok(class_list) => {
+                assert!(
+                    !class_list.people.is_empty()
+                        && class_list.people.iter().all(|person| !person.id.is_empty()),
+                    "{text}"
+                )
             }
-            Err(why) => assert!(why.len() > 10, "{text}"),
+            Err(error) => assert!(error.len() > 10, "{text}"),
         }
     }
 }

@@ -6,24 +6,25 @@ use grader::intake::Submission;
 use grader::people::{LateRule, Lateness, Person, Rubric};
 use jiff::{SignedDuration, Timestamp};
 
-fn submission_at(at: &str) -> Submission {
+fn submission_at(time: &str) -> Submission {
     let mut submission = Submission::from_path("alice".as_ref());
-    submission.submitted_at = Some(at.parse().expect("a time"));
+    submission.submitted_at = Some(time.parse().expect("a time"));
     submission
 }
 
 fn lateness(submission: &Submission, extra_days: f64, rubric: &Rubric) -> Option<Lateness> {
     let mut member = Member::default();
     member.record_submission("lab1", &Person { extra_days, ..Person::default() }, submission, rubric);
-    member.late.get("lab1").map(|delay| Lateness { by: delay.map(SignedDuration::from_secs) })
+    member.late.get("lab1").map(|delay| Lateness { delay: delay.map(SignedDuration::from_secs) })
 }
 
 #[test]
 fn calculates_the_delay() {
     let deadlines = [("lab1".to_owned(), "2026-10-01T22:00:00Z".parse().expect("a time"))].into();
     let rubric = Rubric { deadlines, ..Rubric::default() };
-    let late =
-        |at: &str, extra_days| lateness(&submission_at(at), extra_days, &rubric).map(|late| late.to_string());
+    let late = |time: &str, extra_days| {
+        lateness(&submission_at(time), extra_days, &rubric).map(|late| late.to_string())
+    };
     assert_eq!(late("2026-10-01T22:00:00Z", 0.0), None);
     assert_eq!(late("2026-10-01T22:00:20Z", 0.0).as_deref(), Some("less than a minute late"));
     assert_eq!(late("2026-10-01T22:01:00Z", 0.0).as_deref(), Some("1 minute late"));
@@ -31,9 +32,9 @@ fn calculates_the_delay() {
     assert_eq!(late("2026-10-04T01:30:00Z", 2.0).as_deref(), Some("3 hours late"));
     assert_eq!(late("2026-10-04T01:30:00Z", 2.5), None);
     assert_eq!(lateness(&submission_at("2026-10-04T01:30:00Z"), 0.0, &Rubric::default()), None);
-    let mut told = submission_at("2026-10-04T01:30:00Z");
-    (told.submitted_at, told.marked_late) = (None, true);
-    assert_eq!(lateness(&told, 0.0, &rubric), Some(Lateness { by: None }));
+    let mut marked_late = submission_at("2026-10-04T01:30:00Z");
+    (marked_late.submitted_at, marked_late.marked_late) = (None, true);
+    assert_eq!(lateness(&marked_late, 0.0, &rubric), Some(Lateness { delay: None }));
 }
 
 #[test]
@@ -46,9 +47,12 @@ fn platform_times_are_in_the_courses_time_zone() {
     }
     for (zone, hour) in [("Europe/Berlin", "21"), ("Asia/Tokyo", "14")] {
         let zone = jiff::tz::TimeZone::get(zone).expect("the time zone exists");
-        for mut one in grader::intake::find(folder.path()).expect("a class").submissions {
-            assert!(one.set_zone(&zone));
-            assert_eq!(one.submitted_at.expect("a time").to_string(), format!("2026-10-01T{hour}:59:00Z"));
+        for mut submission in grader::intake::find(folder.path()).expect("a class").submissions {
+            assert!(submission.set_zone(&zone));
+            assert_eq!(
+                submission.submitted_at.expect("a time").to_string(),
+                format!("2026-10-01T{hour}:59:00Z")
+            );
         }
     }
 }
@@ -62,9 +66,12 @@ fn calculates_late_penalties() {
         assert_eq!(rule.apply_days(points, 100.0, days), expected, "{points} points, {days} days");
     }
     assert_eq!("20 % per day".parse::<LateRule>().expect("a rule").apply_days(80.0, 100.0, 42), 0.0);
-    for wrong in ["10", "a lot", "110% a day", "10% a week", "-5% a day"] {
+    for invalid in ["10", "a lot", "110% a day", "10% a week", "-5% a day"] {
         assert!(
-            wrong.parse::<LateRule>().expect_err("the late rule is invalid").contains("expected `10% a day`")
+            invalid
+                .parse::<LateRule>()
+                .expect_err("the late rule is invalid")
+                .contains("expected `10% a day`")
         );
     }
 }

@@ -14,17 +14,17 @@ fn submissions(names: &[&str]) -> Vec<Submission> {
     intake::find(folder.path()).expect("a class").submissions
 }
 
-fn linked(names: &[&str]) -> MatchedClass {
+fn match_class(names: &[&str]) -> MatchedClass {
     link(Some(&class()), &submissions(names))
 }
 
-fn assigned_submissions(linked: &MatchedClass) -> Vec<&str> {
-    linked.people.iter().map(|one| one.submission.as_deref().unwrap_or("-")).collect()
+fn assigned_submissions(matches: &MatchedClass) -> Vec<&str> {
+    matches.people.iter().map(|student| student.submission.as_deref().unwrap_or("-")).collect()
 }
 
 #[track_caller]
-fn assert_note(linked: &MatchedClass, words: &str) {
-    crate::intake::assert_note(&linked.notes, words);
+fn assert_note(matches: &MatchedClass, words: &str) {
+    crate::intake::assert_note(&matches.notes, words);
 }
 
 #[test]
@@ -45,31 +45,34 @@ fn matches_names_in_the_form_of_each_platform() {
         ["lab-alice/x.rs", "lab-carol/x.rs", "lab-stranger/x.rs"],
         ["alice@example.edu/x.rs", "Díaz, Carol/x.rs", "stranger/x.rs"],
     ] {
-        let linked = linked(&names);
-        let [alice, bob, carol] = assigned_submissions(&linked)[..] else { panic!("expected three") };
-        assert!(alice != "-" && alice == bob && carol != "-", "{names:?}: {linked:?}");
-        assert_note(&linked, "Submissions that do not match anyone in the class list");
+        let matches = match_class(&names);
+        let [alice, bob, carol] = assigned_submissions(&matches)[..] else { panic!("expected three") };
+        assert!(alice != "-" && alice == bob && carol != "-", "{names:?}: {matches:?}");
+        assert_note(&matches, "Submissions that do not match anyone in the class list");
     }
 }
 
 #[test]
 fn links_groups_and_lists_missing_submissions() {
-    let linked = linked(&["bob/x.rs", "nobody/x.rs"]);
-    assert_eq!(assigned_submissions(&linked), ["bob", "bob", "-"]);
-    assert_note(&linked, "No submission from carol (Carol Díaz)");
-    assert_eq!(assigned_submissions(&self::linked(&["red/x.rs", "carol/x.rs"])), ["red", "red", "carol"]);
+    let matches = match_class(&["bob/x.rs", "nobody/x.rs"]);
+    assert_eq!(assigned_submissions(&matches), ["bob", "bob", "-"]);
+    assert_note(&matches, "No submission from carol (Carol Díaz)");
+    assert_eq!(
+        assigned_submissions(&self::match_class(&["red/x.rs", "carol/x.rs"])),
+        ["red", "red", "carol"]
+    );
 }
 
 #[test]
 fn the_last_of_several_submissions_counts() {
     let names = ["Lab_alice_attempt_2026-10-02-10-00-00_x.rs", "Lab_bob_attempt_2026-10-01-10-00-00_x.rs"];
-    let linked = linked(&names);
-    assert_eq!(assigned_submissions(&linked), ["alice", "alice", "-"]);
+    let matches = match_class(&names);
+    assert_eq!(assigned_submissions(&matches), ["alice", "alice", "-"]);
     assert_eq!(
-        linked.notes[0],
+        matches.notes[0],
         "bob and alice belong to the same student or group: alice was submitted last, so it counts."
     );
-    let unclear = self::linked(&["alice/x.rs", "bob/x.rs"]);
+    let unclear = self::match_class(&["alice/x.rs", "bob/x.rs"]);
     assert_eq!(
         assigned_submissions(&unclear),
         ["alice", "bob", "-"],
@@ -89,54 +92,55 @@ fn a_login_at_the_end_of_a_name_may_be_part_of_another_login() {
             "The Stranger_2003_assignsubmission_file_x.rs",
         ],
     ] {
-        let linked = linked(&names);
-        assert_eq!(assigned_submissions(&linked)[0], "-", "{names:?}: {linked:?}");
-        assert_ne!(assigned_submissions(&linked)[2], "-", "{names:?}: {linked:?}");
-        assert_note(&linked, "joe-alice");
+        let matches = match_class(&names);
+        assert_eq!(assigned_submissions(&matches)[0], "-", "{names:?}: {matches:?}");
+        assert_ne!(assigned_submissions(&matches)[2], "-", "{names:?}: {matches:?}");
+        assert_note(&matches, "joe-alice");
     }
 }
 
 /// Students can also choose their display names.
 #[test]
 fn a_chosen_display_name_cannot_replace_another_submission() {
-    let list = "id,name\n10016,Giulia Rossi\n10020,Joe Prankster\n";
-    let list = ClassList::parse(list).expect("a list");
-    let hers = |names: &[&str]| {
-        let linked = link(Some(&list), &submissions(names));
-        (linked.people[0].submission.clone(), linked)
+    let class_csv = "id,name\n10016,Giulia Rossi\n10020,Joe Prankster\n";
+    let class_list = ClassList::parse(class_csv).expect("a list");
+    let match_giulia = |names: &[&str]| {
+        let matches = link(Some(&class_list), &submissions(names));
+        (matches.people[0].submission.clone(), matches)
     };
     // The end of Joe's file name imitates Giulia's Canvas numbers.
-    let (id, linked) = hers(&["joe_10016_999999_x_10020_500040_x.rs", "rossigiulia_10016_500018_x.rs"]);
+    let (id, matches) =
+        match_giulia(&["joe_10016_999999_x_10020_500040_x.rs", "rossigiulia_10016_500018_x.rs"]);
     assert_eq!(id.as_deref(), Some("rossigiulia"));
-    assert_note(&linked, "joe may belong to 10016 (Giulia Rossi)");
+    assert_note(&matches, "joe may belong to 10016 (Giulia Rossi)");
     // Joe's file is still attributed to him even if it has the same name as one of Giulia's.
-    let (id, linked) =
-        hers(&["pranksterjoe_10020_500040_x_10016_999999_x.rs", "rossigiulia_10016_500018_x.rs"]);
+    let (id, matches) =
+        match_giulia(&["pranksterjoe_10020_500040_x_10016_999999_x.rs", "rossigiulia_10016_500018_x.rs"]);
     assert_eq!(
-        (id.as_deref(), linked.people[1].submission.as_deref()),
+        (id.as_deref(), matches.people[1].submission.as_deref()),
         (Some("rossigiulia"), Some("pranksterjoe"))
     );
     // Joe uses Giulia's name, and the class list does not contain Moodle IDs.
     let both =
         ["Giulia Rossi_2001_assignsubmission_file_x.rs", "Giulia Rossi_2002_assignsubmission_file_x.rs"];
-    let (id, linked) = hers(&both);
+    let (id, matches) = match_giulia(&both);
     assert_eq!(id, None);
     assert_note(
-        &linked,
+        &matches,
         "giulia-rossi-2001 and giulia-rossi-2002 may belong to 10016 (Giulia Rossi) or to another person \
          with the same name",
     );
-    let list = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
-    let linked = link(Some(&list), &submissions(&both));
-    assert_eq!(assigned_submissions(&linked), ["giulia-rossi-2001"]);
+    let class_list = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
+    let matches = link(Some(&class_list), &submissions(&both));
+    assert_eq!(assigned_submissions(&matches), ["giulia-rossi-2001"]);
 }
 
 #[test]
 fn the_last_submission_of_a_canvas_group_counts() {
-    let linked = linked(&["bobclark_1002_50001_x.rs", "alicebrown_1001_9999_x.rs"]);
-    assert_eq!(assigned_submissions(&linked), ["bobclark", "bobclark", "-"]);
+    let matches = match_class(&["bobclark_1002_50001_x.rs", "alicebrown_1001_9999_x.rs"]);
+    assert_eq!(assigned_submissions(&matches), ["bobclark", "bobclark", "-"]);
     assert_note(
-        &linked,
+        &matches,
         "alicebrown and bobclark belong to the same student or group: bobclark was submitted \
         last, so it counts.",
     );
@@ -144,35 +148,35 @@ fn the_last_submission_of_a_canvas_group_counts() {
 
 #[test]
 fn two_people_with_the_same_name_are_ambiguous() {
-    let list = "id,name,login\n1001,Alice Brown,abrown\n1002,Alice Brown,brownie\n";
-    let list = ClassList::parse(list).expect("a list");
+    let class_csv = "id,name,login\n1001,Alice Brown,abrown\n1002,Alice Brown,brownie\n";
+    let class_list = ClassList::parse(class_csv).expect("a list");
     let numbered =
-        link(Some(&list), &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]));
+        link(Some(&class_list), &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]));
     assert_eq!(assigned_submissions(&numbered), ["-", "alicebrown"]);
-    let linked = link(Some(&list), &submissions(&["Alice Brown/x.rs", "bob/x.rs"]));
-    assert_eq!(assigned_submissions(&linked), ["-", "-"]);
-    assert_note(&linked, "alice-brown may belong to 1001 (Alice Brown) or 1002 (Alice Brown)");
+    let matches = link(Some(&class_list), &submissions(&["Alice Brown/x.rs", "bob/x.rs"]));
+    assert_eq!(assigned_submissions(&matches), ["-", "-"]);
+    assert_note(&matches, "alice-brown may belong to 1001 (Alice Brown) or 1002 (Alice Brown)");
 }
 
 #[test]
 fn without_a_class_list_everyone_who_submitted_is_the_class() {
-    let linked = link(None, &submissions(&["alice/x.rs", "bob/x.rs"]));
-    assert_eq!(assigned_submissions(&linked), ["alice", "bob"]);
-    assert_eq!(linked.people[0].person.id, "alice");
+    let matches = link(None, &submissions(&["alice/x.rs", "bob/x.rs"]));
+    assert_eq!(assigned_submissions(&matches), ["alice", "bob"]);
+    assert_eq!(matches.people[0].person.id, "alice");
 }
 
 /// Creates two groups of two people. Only the first and third person have submitted.
-fn two_groups(one: &str, other: &str) -> MatchedClass {
-    let list = format!(
-        "id;name;group\nzoe;Zoe Quell;{one}\nmilo;Milo Bright;{one}\nana;Ana Frost;{other}\njuno;Juno Hale;{other}\n"
+fn two_groups(group: &str, other: &str) -> MatchedClass {
+    let class_csv = format!(
+        "id;name;group\nzoe;Zoe Quell;{group}\nmilo;Milo Bright;{group}\nana;Ana Frost;{other}\njuno;Juno Hale;{other}\n"
     );
-    link(Some(&ClassList::parse(&list).expect("a list")), &submissions(&["zoe/x.rs", "ana/x.rs"]))
+    link(Some(&ClassList::parse(&class_csv).expect("a list")), &submissions(&["zoe/x.rs", "ana/x.rs"]))
 }
 
 /// Grading never relies on fuzzy name matching.
 #[test]
 fn similar_groups_are_different_groups() {
-    for (one, other) in [
+    for (group, other) in [
         ("Team 1-12", "Team 11-2"),
         ("1.11", "11.1"),
         ("C++", "C#"),
@@ -182,79 +186,94 @@ fn similar_groups_are_different_groups() {
         ("x²", "x2"),
     ] {
         assert_eq!(
-            assigned_submissions(&two_groups(one, other)),
+            assigned_submissions(&two_groups(group, other)),
             ["zoe", "zoe", "ana", "ana"],
-            "{one} and {other}"
+            "{group} and {other}"
         );
     }
-    let list = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
-    assert!(list.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"), "{list:?}");
+    let class_list = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
+    assert!(
+        class_list.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"),
+        "{class_list:?}"
+    );
 }
 
 #[test]
 fn names_match_regardless_of_case_spaces_and_unicode_form() {
-    for (one, other) in
+    for (group, other) in
         [("Team Rocket", " TEAM ROCKET "), ("Équipe 1", "e\u{301}quipe 1"), ("Straße", "STRASSE")]
     {
         // Ana has her own submission; Juno has none.
-        assert_eq!(assigned_submissions(&two_groups(one, other)), ["zoe", "zoe", "ana", "zoe"], "{one}");
+        assert_eq!(assigned_submissions(&two_groups(group, other)), ["zoe", "zoe", "ana", "zoe"], "{group}");
     }
 }
 
 #[test]
 fn placeholders_are_not_groups() {
-    for none in ["No groups", "N/A", "none", "-", "(not assigned)", "Keine Gruppen"] {
-        assert_eq!(assigned_submissions(&two_groups(none, none)), ["zoe", "-", "ana", "-"], "{none}");
+    for placeholder in ["No groups", "N/A", "none", "-", "(not assigned)", "Keine Gruppen"] {
+        assert_eq!(
+            assigned_submissions(&two_groups(placeholder, placeholder)),
+            ["zoe", "-", "ana", "-"],
+            "{placeholder}"
+        );
     }
     // An unknown placeholder for "no group" is detected by the number of separate submissions.
-    let list = ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
-    let linked = link(Some(&list), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
-    assert_eq!(assigned_submissions(&linked), ["a", "b", "c", "-"]);
-    assert_note(&linked, "It is unclear whether `lonely` is a team: 3 of its 4 members submitted separately");
+    let class_list = ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
+    let matches = link(Some(&class_list), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
+    assert_eq!(assigned_submissions(&matches), ["a", "b", "c", "-"]);
+    assert_note(
+        &matches,
+        "It is unclear whether `lonely` is a team: 3 of its 4 members submitted separately",
+    );
     // Only one of the thirty students in a lab section has submitted so far.
     let section: String = (10..40).map(|number| format!("s{number},Lab A\n")).collect();
-    let list = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
-    let linked = link(Some(&list), &submissions(&["s20/x.rs"]));
-    assert_eq!(linked.people.iter().filter(|one| one.submission.is_some()).count(), 1);
-    assert_note(&linked, "add `teams = \"Lab A\"` to rubric.toml");
+    let class_list = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
+    let matches = link(Some(&class_list), &submissions(&["s20/x.rs"]));
+    assert_eq!(matches.people.iter().filter(|student| student.submission.is_some()).count(), 1);
+    assert_note(&matches, "add `teams = \"Lab A\"` to rubric.toml");
 }
 
 #[test]
 fn similar_names_are_flagged_for_the_instructor() {
-    let list = ClassList::parse("id,name\n1,文\n2,闻\n3,Zoë Quell\n").expect("a list");
-    let linked = link(Some(&list), &submissions(&["闻/x.rs", "Zoe Quell/x.rs"]));
-    assert_eq!([linked.people[0].submission.is_some(), linked.people[1].submission.is_some()], [false, true]);
-    assert_eq!(linked.people[2].submission, None);
-    assert_note(&linked, "zoe-quell may belong to 3 (Zoë Quell), so it does not count yet");
+    let class_list = ClassList::parse("id,name\n1,文\n2,闻\n3,Zoë Quell\n").expect("a list");
+    let matches = link(Some(&class_list), &submissions(&["闻/x.rs", "Zoe Quell/x.rs"]));
+    assert_eq!(
+        [matches.people[0].submission.is_some(), matches.people[1].submission.is_some()],
+        [false, true]
+    );
+    assert_eq!(matches.people[2].submission, None);
+    assert_note(&matches, "zoe-quell may belong to 3 (Zoë Quell), so it does not count yet");
 }
 
 /// Canvas removes punctuation and spaces; GitHub replaces them with hyphens.
 #[test]
 fn a_platforms_spelling_matches_the_original_name() {
-    let list = |other: &str| {
+    let class_list = |other: &str| {
         ClassList::parse(&format!("id,group\nzoe,Team 1-12\nmilo,Team 1-12\nana,{other}\n")).expect("a list")
     };
     for name in ["team112_1001_50001_x.rs", "team-1-12/x.rs", "Team 1-12/x.rs"] {
-        let linked = link(Some(&list("Team 3")), &submissions(&[name]));
-        assert!(linked.people[0].submission.is_some() && linked.people[1].submission.is_some(), "{name}");
+        let matches = link(Some(&class_list("Team 3")), &submissions(&[name]));
+        assert!(matches.people[0].submission.is_some() && matches.people[1].submission.is_some(), "{name}");
     }
-    let linked = link(Some(&list("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
-    assert_eq!(assigned_submissions(&linked), ["-", "-", "-"]);
-    assert_note(&linked, "may belong to zoe or milo or ana");
+    let matches = link(Some(&class_list("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
+    assert_eq!(assigned_submissions(&matches), ["-", "-", "-"]);
+    assert_note(&matches, "may belong to zoe or milo or ana");
     // Moodle prefixes each member's name with the team name.
-    let list = ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
-    let linked = link(Some(&list), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
-    assert_eq!(assigned_submissions(&linked), ["team-1-zoe-quell", "-"]);
+    let class_list =
+        ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
+    let matches =
+        link(Some(&class_list), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
+    assert_eq!(assigned_submissions(&matches), ["team-1-zoe-quell", "-"]);
 }
 
 /// `lab2-` is taken as the assignment's name if it precedes two logins. A single occurrence may be part of a login.
 #[test]
 fn a_single_prefix_before_a_login_is_ambiguous() {
     assert_eq!(
-        assigned_submissions(&linked(&["lab2-alice/x.rs", "lab2-carol/x.rs"])),
+        assigned_submissions(&match_class(&["lab2-alice/x.rs", "lab2-carol/x.rs"])),
         ["lab2-alice", "lab2-alice", "lab2-carol"]
     );
-    let alone = linked(&["joe-alice/x.rs", "bob/x.rs"]);
-    assert_eq!(assigned_submissions(&alone), ["bob", "bob", "-"]);
-    assert_note(&alone, "joe-alice may belong to alice");
+    let single = match_class(&["joe-alice/x.rs", "bob/x.rs"]);
+    assert_eq!(assigned_submissions(&single), ["bob", "bob", "-"]);
+    assert_note(&single, "joe-alice may belong to alice");
 }

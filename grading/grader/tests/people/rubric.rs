@@ -11,12 +11,12 @@ fn tests() -> Vec<Listed> {
 }
 
 fn read(text: &str) -> Rubric {
-    Rubric::parse(text, &tests()).unwrap_or_else(|why| panic!("{why}\n{text}"))
+    Rubric::parse(text, &tests()).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 #[track_caller]
-fn assert_rejected(text: &str, sentence: &str) {
-    assert_eq!(Rubric::parse(text, &tests()).expect_err("the input is invalid"), sentence);
+fn assert_rejected(text: &str, expected: &str) {
+    assert_eq!(Rubric::parse(text, &tests()).expect_err("the input is invalid"), expected);
 }
 
 #[test]
@@ -72,9 +72,9 @@ fn warns_about_deadlines_without_a_time_zone() {
     );
     let parts = read(&format!("zone = \"America/New_York\"\n[deadline]\nlab2b = \"{time}\""));
     assert_eq!(parts.deadlines["lab2b"].to_string(), "2026-10-02T03:59:00Z");
-    let released = read(&format!("[deadline]\nlab2a = {time}\nlab2b = {time}"));
-    assert_eq!((released.deadlines.len(), released.notes.len()), (2, 1));
-    assert!(released.notes[0].contains("add `zone = "), "{:?}", released.notes);
+    let without_zone = read(&format!("[deadline]\nlab2a = {time}\nlab2b = {time}"));
+    assert_eq!((without_zone.deadlines.len(), without_zone.notes.len()), (2, 1));
+    assert!(without_zone.notes[0].contains("add `zone = "), "{:?}", without_zone.notes);
     assert!(read(&format!("deadline = {time}Z")).notes.is_empty());
     assert_rejected(
         "seeds = 5\nzone = \"Berlin\"",
@@ -115,10 +115,10 @@ fn errors_include_the_line_number() {
     assert_rejected("late = 10", "line 1: expected a string, for example `late = \"10% a day\"`");
     let share = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` \
         for no limit";
-    for wrong in ["0.5", "\"half\"", "\"150%\""] {
-        assert_rejected(&format!("seeds = 5\ndata-loss = {wrong}"), &format!("line 2: {share}"));
+    for invalid in ["0.5", "\"half\"", "\"150%\""] {
+        assert_rejected(&format!("seeds = 5\ndata-loss = {invalid}"), &format!("line 2: {share}"));
     }
     assert_eq!(read("data-loss = \" 25 %\"").data_loss, Some(0.25));
-    let broken = Rubric::parse("seeds = 5\nseeds 7\n", &tests()).expect_err("the input is invalid");
-    assert!(broken.starts_with("line 2: invalid TOML"), "{broken}");
+    let error = Rubric::parse("seeds = 5\nseeds 7\n", &tests()).expect_err("the input is invalid");
+    assert!(error.starts_with("line 2: invalid TOML"), "{error}");
 }

@@ -38,49 +38,50 @@ const TIMED_OUT: &str = "The platform's time limit was reached before this test 
 /// Returns an error if the bundle is damaged or the shared build fails. Errors in a submission are reported in its
 /// results instead.
 pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let root = &arguments
         .bundle
         .canonicalize()
-        .map_err(|why| invalid_bundle_error(&arguments.bundle, &why.to_string()))?;
-    let built = read_config(&root.join(CONFIG_FILE))?;
+        .map_err(|error| invalid_bundle_error(&arguments.bundle, &error.to_string()))?;
+    let image_config = read_config(&root.join(CONFIG_FILE))?;
     let (Some(submission), Some(results)) = (&arguments.submission, &arguments.results) else {
-        return prepare(root, &built);
+        return prepare(root, &image_config);
     };
-    let plan = arguments.config.as_deref().map_or_else(|| Ok(built.clone()), read_config)?;
-    let fail = |why: &str| write(results, hosts::error_results(&plan, why));
+    let config = arguments.config.as_deref().map_or_else(|| Ok(image_config.clone()), read_config)?;
+    let fail = |reason: &str| write(results, hosts::error_results(&config, reason));
     // The platform may kill the grader at any moment, for example if memory runs out.
     fail("The grader stopped before it ran any test.");
-    let done = match plan.kit == built.kit {
-        true => grade(root, &plan, submission, results, began),
+    let result = match config.kit == image_config.kit {
+        true => grade(root, &config, submission, results, started_at),
         false => Err(CliError::failed(
             "the assignment and the container image are from different kit versions. Build the image again",
         )),
     };
-    done.inspect_err(|why| fail(&format!("{why}.")))
+    result.inspect_err(|error| fail(&format!("{error}.")))
 }
 
 fn read_config(path: &Path) -> Result<BundleConfig, CliError> {
     let folder = path.parent().unwrap_or(path);
-    let bytes = std::fs::read(path).map_err(|why| invalid_bundle_error(folder, &why.to_string()))?;
-    serde_json::from_slice(&bytes).map_err(|why| invalid_bundle_error(folder, &why.to_string()))
+    let bytes = std::fs::read(path).map_err(|error| invalid_bundle_error(folder, &error.to_string()))?;
+    serde_json::from_slice(&bytes).map_err(|error| invalid_bundle_error(folder, &error.to_string()))
 }
 
-fn invalid_bundle_error(root: &Path, why: &str) -> CliError {
+fn invalid_bundle_error(root: &Path, reason: &str) -> CliError {
     CliError::usage(format!(
-        "{} does not contain a bundle written by `cargo grade bundle`: {why}",
+        "{} does not contain a bundle written by `cargo grade bundle`: {reason}",
         root.display()
     ))
 }
 
 /// Returns the sandbox that the instructor chose, or the strongest one that works in the platform's containers.
-fn sandbox(plan: &BundleConfig) -> Result<Sandbox, CliError> {
+fn sandbox(config: &BundleConfig) -> Result<Sandbox, CliError> {
     // At the `chroot` level the compiler can read every file, but here there is no solution and no other submission.
-    let best =
-        || Sandbox::best().or_else(|why| Sandbox::at(Level::Chroot).map_err(|last| format!("{why}; {last}")));
-    plan.sandbox.map_or_else(best, Sandbox::at).map_err(|why| {
+    let best = || {
+        Sandbox::best().or_else(|error| Sandbox::at(Level::Chroot).map_err(|last| format!("{error}; {last}")))
+    };
+    config.sandbox.map_or_else(best, Sandbox::at).map_err(|error| {
         CliError::failed(format!(
-            "cannot isolate students' programs on this machine: {why}. If the platform offers no other \
+            "cannot isolate students' programs on this machine: {error}. If the platform offers no other \
              machine, rebuild the bundle with `--sandbox none`. Students' programs then run with time and \
              memory limits, but without isolation"
         ))
@@ -88,60 +89,62 @@ fn sandbox(plan: &BundleConfig) -> Result<Sandbox, CliError> {
 }
 
 /// Builds the shared dependencies and does one trial build of a submission, so that later builds are fast.
-fn prepare(root: &Path, plan: &BundleConfig) -> Result<ExitCode, CliError> {
+fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     let kit = Kit::load(root)?;
-    let workshop = Workshop::acquire(root, &sandbox(plan)?)?;
-    let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
+    let workshop = Workshop::acquire(root, &sandbox(config)?)?;
+    let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
     // On other platforms, assignments with other parts share the image.
-    if plan.host != Host::Gradescope || plan.parts.keys().any(|part| kit.needs_only_raft(part)) {
+    if config.host != Host::Gradescope || config.parts.keys().any(|part| kit.needs_only_raft(part)) {
         workshop.build(&kit, &Files::new(), Product::Cores)?;
     }
-    say!("{} tests are ready.", prepared.listed.len());
+    say!("{} tests are ready.", artifacts.listed_tests.len());
     Ok(ExitCode::SUCCESS)
 }
 
 /// The results so far, mirrored to the results file.
 struct LiveResults {
     /// A gradebook with a single row.
-    book: Gradebook,
+    gradebook: Gradebook,
     host: Host,
-    place: PathBuf,
-    began: Instant,
+    path: PathBuf,
+    started_at: Instant,
 }
 
 impl LiveResults {
     fn results(&mut self) -> impl Iterator<Item = &mut TestResult> {
-        let rows = self.book.rows.iter_mut();
+        let rows = self.gradebook.rows.iter_mut();
         rows.flat_map(|row| row.student.parts.values_mut()).flat_map(|part| &mut part.results)
     }
 
     /// Records a result, keeping the test's maximum points unchanged.
     fn record(&mut self, result: &TestResult) {
         self.results()
-            .filter(|one| one.test == result.test)
-            .for_each(|one| *one = TestResult { worth: one.worth, ..result.clone() });
-        let Row { member, student, .. } = self.book.rows.remove(0);
-        self.book.rows.push(Row::new(member, student, Vec::new(), &self.book.rubric));
+            .filter(|entry| entry.test == result.test)
+            .for_each(|entry| *entry = TestResult { worth: entry.worth, ..result.clone() });
+        let Row { member, student, .. } = self.gradebook.rows.remove(0);
+        self.gradebook.rows.push(Row::new(member, student, Vec::new(), &self.gradebook.rubric));
         self.write();
     }
 
     /// Records why the remaining tests cannot be graded.
-    fn give_up(&mut self, why: &str) {
-        let open = self.results().filter(|one| one.reason.as_deref() == Some(TIMED_OUT));
-        open.for_each(|one| one.reason = Some(format!("The kit or the platform's machine failed: {why}")));
+    fn give_up(&mut self, reason: &str) {
+        let pending = self.results().filter(|result| result.reason.as_deref() == Some(TIMED_OUT));
+        pending.for_each(|result| {
+            result.reason = Some(format!("The kit or the platform's machine failed: {reason}"))
+        });
         self.write();
     }
 
     /// Prints a summary where only instructors can see the output, and otherwise nothing about hidden tests.
-    fn report(&self, what: &str) {
-        say!("{what} after {} s.", self.began.elapsed().as_secs());
+    fn report(&self, event: &str) {
+        say!("{event} after {} s.", self.started_at.elapsed().as_secs());
         match self.host {
             Host::Gradescope | Host::Prairielearn => {
-                say!("{}", summary::table(&self.book));
-                self.book.time_notes().iter().for_each(|note| say!("{note}"));
+                say!("{}", summary::table(&self.gradebook));
+                self.gradebook.time_notes().iter().for_each(|note| say!("{note}"));
             }
             Host::Classroom50 => {
-                say!("{}", other_formats::feedback(&self.book.rows[0], &self.book.rubric.hidden))
+                say!("{}", other_formats::feedback(&self.gradebook.rows[0], &self.gradebook.rubric.hidden))
             }
             // The results file has the feedback.
             Host::Autolab => {}
@@ -149,64 +152,65 @@ impl LiveResults {
     }
 
     fn write(&self) {
-        let seconds = self.began.elapsed().as_secs();
-        write(&self.place, self.host.results(&self.book.rows[0], &self.book.rubric.hidden, seconds));
+        let seconds = self.started_at.elapsed().as_secs();
+        write(&self.path, self.host.results(&self.gradebook.rows[0], &self.gradebook.rubric.hidden, seconds));
     }
 }
 
 /// Replaces the file atomically, because the platform may read it at any moment.
-fn write(place: &Path, results: Option<String>) {
+fn write(path: &Path, results: Option<String>) {
     let Some(results) = results else { return };
-    let part = place.with_extension("part");
-    if let Err(why) = std::fs::write(&part, results).and_then(|()| std::fs::rename(&part, place)) {
-        say!("error: cannot write {}: {why}", place.display());
+    let part = path.with_extension("part");
+    if let Err(error) = std::fs::write(&part, results).and_then(|()| std::fs::rename(&part, path)) {
+        say!("error: cannot write {}: {error}", path.display());
     }
 }
 
 /// Grades a submission. The results file always contains everything known so far, even after an error.
 fn grade(
     root: &Path,
-    plan: &BundleConfig,
+    config: &BundleConfig,
     submission: &Path,
-    place: &Path,
-    began: Instant,
+    path: &Path,
+    started_at: Instant,
 ) -> Result<ExitCode, CliError> {
     let kit = Kit::load(root)?;
-    let sandbox = sandbox(plan)?;
+    let sandbox = sandbox(config)?;
     let mut workshop = Workshop::acquire(root, &sandbox)?;
-    let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
-    workshop.allowance = CourseLimits::from_rubric(&plan.rubric);
-    let all = prepared.tests();
-    let tests: Vec<&Test> = all.iter().filter(|test| plan.parts.contains_key(&test.part)).collect();
-    let handed = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
-    let student = initial_results(plan, &tests, &handed, &sandbox);
+    let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
+    workshop.limits = CourseLimits::from_rubric(&config.rubric);
+    let all_tests = artifacts.tests();
+    let tests: Vec<&Test> = all_tests.iter().filter(|test| config.parts.contains_key(&test.part)).collect();
+    let submitted_files = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
+    let student = initial_results(config, &tests, &submitted_files, &sandbox);
     let metadata = std::fs::read(submission.with_file_name(metadata::FILE)).unwrap_or_default();
-    let member = metadata::member(&handed.id, &metadata, &plan.rubric, plan.parts.keys());
-    let book = Gradebook {
-        rows: vec![Row::new(member, student, Vec::new(), &plan.rubric)],
-        rubric: plan.rubric.clone(),
+    let member = metadata::member(&submitted_files.id, &metadata, &config.rubric, config.parts.keys());
+    let gradebook = Gradebook {
+        rows: vec![Row::new(member, student, Vec::new(), &config.rubric)],
+        rubric: config.rubric.clone(),
         ..Gradebook::default()
     };
-    let board = Arc::new(Mutex::new(LiveResults { book, host: plan.host, place: place.to_owned(), began }));
-    let lock = || board.lock().expect("no thread panics while it holds the lock");
+    let live_results =
+        Arc::new(Mutex::new(LiveResults { gradebook, host: config.host, path: path.to_owned(), started_at }));
+    let lock = || live_results.lock().expect("no thread panics while it holds the lock");
     lock().write();
-    let watched = board.clone();
-    let end = began + Duration::from_secs(plan.seconds * USABLE_PERCENT / 100);
+    let shared_results = live_results.clone();
+    let end = started_at + Duration::from_secs(config.seconds * USABLE_PERCENT / 100);
     std::thread::spawn(move || {
         std::thread::sleep(end.saturating_duration_since(Instant::now()));
         // Nothing else is written while this thread holds the lock.
-        if let Ok(board) = watched.lock() {
-            board.write();
-            board.report("Time limit reached");
+        if let Ok(live_results) = shared_results.lock() {
+            live_results.write();
+            live_results.report("Time limit reached");
         }
         std::process::exit(0);
     });
-    let seeds = SeedsByPart::reuse(plan.parts.clone());
+    let seeds = SeedsByPart::reuse(config.parts.clone());
     // There are no reference timings, so the platform's time limit applies.
-    let grader = Grader { kit, prepared, seeds, solved: None, times: ReferenceTimes::new() };
-    if let Err(why) = grader.grade(&workshop, &tests, &handed, |result| lock().record(result)) {
-        say!("error: {why}");
-        lock().give_up(&why.sentence);
+    let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
+    if let Err(error) = grader.grade(&workshop, &tests, &submitted_files, |result| lock().record(result)) {
+        say!("error: {error}");
+        lock().give_up(&error.sentence);
     }
     lock().report("Graded");
     Ok(ExitCode::SUCCESS)
@@ -214,22 +218,22 @@ fn grade(
 
 /// Returns the initial results, in which every test is ungraded.
 fn initial_results(
-    plan: &BundleConfig,
+    config: &BundleConfig,
     tests: &[&Test],
-    handed: &SubmittedFiles,
+    submitted_files: &SubmittedFiles,
     sandbox: &Sandbox,
 ) -> Student {
-    let mut student = Student { id: handed.id.clone(), ..Student::default() };
+    let mut student = Student { id: submitted_files.id.clone(), ..Student::default() };
     for test in tests {
-        let terms = GradingConditions {
-            kit: plan.kit.clone(),
+        let conditions = GradingConditions {
+            kit: config.kit.clone(),
             sandbox: sandbox.level().to_string(),
-            seeds: plan.parts[&test.part],
+            seeds: config.parts[&test.part],
             solved: None,
         };
-        let files = hash(&handed.files);
-        let notes = handed.notes.clone();
-        let part = PartResult { terms, files, notes, results: Vec::new(), ceiling: None };
+        let files = hash(&submitted_files.files);
+        let notes = submitted_files.notes.clone();
+        let part = PartResult { conditions, files, notes, results: Vec::new(), ceiling: None };
         let part = student.parts.entry(test.part.clone()).or_insert(part);
         part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMED_OUT));
     }

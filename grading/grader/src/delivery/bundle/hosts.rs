@@ -72,14 +72,16 @@ impl Host {
 }
 
 /// Returns the results file for a submission that could not be graded at all, or `None` if there must be no file.
-pub fn error_results(plan: &BundleConfig, why: &str) -> Option<String> {
-    match plan.host {
-        Host::Gradescope => platforms::json(&gradescope::error_results(why)).ok(),
+pub fn error_results(config: &BundleConfig, reason: &str) -> Option<String> {
+    match config.host {
+        Host::Gradescope => platforms::json(&gradescope::error_results(reason)).ok(),
         Host::Classroom50 => None,
-        Host::Prairielearn => Some(other_formats::prairielearn_ungraded(why).to_string()),
-        Host::Autolab => {
-            Some(format!("{}\n{}", platforms::NOT_GRADED, other_formats::autolab_ungraded(plan.parts.keys())))
-        }
+        Host::Prairielearn => Some(other_formats::prairielearn_ungraded(reason).to_string()),
+        Host::Autolab => Some(format!(
+            "{}\n{}",
+            platforms::NOT_GRADED,
+            other_formats::autolab_ungraded(config.parts.keys())
+        )),
     }
 }
 
@@ -87,44 +89,44 @@ pub fn error_results(plan: &BundleConfig, why: &str) -> Option<String> {
 ///
 /// # Errors
 /// Returns an error if an archive cannot be created.
-pub fn files(grader: Files, plan: &BundleConfig, image: &str) -> std::io::Result<Files> {
+pub fn files(grader: Files, bundle_config: &BundleConfig, image: &str) -> std::io::Result<Files> {
     let config = grader.get(CONFIG_FILE).cloned().unwrap_or_default();
     let pretty = |value: Value| format!("{value:#}\n").into_bytes();
-    let (base, setup, own) = match plan.host {
+    let (base, setup, platform_files) = match bundle_config.host {
         Host::Gradescope => return Ok(grader),
         Host::Classroom50 => {
-            let own = vec![
+            let platform_files = vec![
                 ("autograder/autograder.py", include_bytes!("hosts/autograder.py").to_vec()),
                 ("autograder/bundle.json", config),
                 ("runtime.json", pretty(json!({ "container": { "image": image, "user": "root" } }))),
             ];
-            (DEBIAN, CLASSROOM50_SETUP, own)
+            (DEBIAN, CLASSROOM50_SETUP, platform_files)
         }
         Host::Prairielearn => {
-            let own = vec![
-                ("question/info.json", pretty(question(plan, image))),
+            let platform_files = vec![
+                ("question/info.json", pretty(question(bundle_config, image))),
                 ("question/question.html", include_bytes!("hosts/question.html").to_vec()),
                 ("question/tests/bundle.json", config),
             ];
-            (DEBIAN, "", own)
+            (DEBIAN, "", platform_files)
         }
         Host::Autolab => {
-            let own = vec![
+            let platform_files = vec![
                 ("autograde-Makefile", include_bytes!("hosts/autograde-Makefile").to_vec()),
                 ("autograde.tar", tar_with(CONFIG_FILE, &config)?),
             ];
-            ("autograding_image", AUTOLAB_SETUP, own)
+            ("autograding_image", AUTOLAB_SETUP, platform_files)
         }
     };
     let dockerfile = include_str!("hosts/Dockerfile").replace("@BASE@", base).replace("@THEN@", setup);
     let image = grader.into_iter().chain([("Dockerfile".to_owned(), dockerfile.into_bytes())]);
     let image = image.map(|(path, bytes)| (format!("image/{path}"), bytes));
-    Ok(image.chain(own.into_iter().map(|(path, bytes)| (path.to_owned(), bytes))).collect())
+    Ok(image.chain(platform_files.into_iter().map(|(path, bytes)| (path.to_owned(), bytes))).collect())
 }
 
 /// Returns PrairieLearn's `info.json`. The UUID depends only on the parts, so a new bundle updates the same question.
-fn question(plan: &BundleConfig, image: &str) -> Value {
-    let parts = super::format_parts(plan);
+fn question(config: &BundleConfig, image: &str) -> Value {
+    let parts = super::format_parts(config);
     let id = format!("{:032x}", xxh3_128(parts.as_bytes()));
     json!({
         "uuid": format!("{}-{}-4{}-8{}-{}", &id[..8], &id[8..12], &id[13..16], &id[17..20], &id[20..]),
@@ -136,7 +138,7 @@ fn question(plan: &BundleConfig, image: &str) -> Value {
         "externalGradingOptions": {
             "image": image,
             "entrypoint": ["/bin/bash", "-c", PRAIRIELEARN_COMMAND],
-            "timeout": plan.seconds,
+            "timeout": config.seconds,
         },
     })
 }

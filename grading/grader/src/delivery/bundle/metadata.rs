@@ -1,7 +1,7 @@
 //! `submission_metadata.json`: when Gradescope received a submission, and whether its students have an extension there.
 
 use crate::grades::member::{Member, Timing};
-use crate::intake::{Submitted, TimeSource};
+use crate::intake::{SubmissionTime, TimeSource};
 use crate::people::{Extension, Length, Person, Rubric};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -18,21 +18,21 @@ pub fn member<'a>(
 ) -> Member {
     let metadata: Value = serde_json::from_slice(metadata).unwrap_or_default();
     let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
-    let submitted = time(&metadata["created_at"]).map(|time| Submitted {
+    let submitted = time(&metadata["created_at"]).map(|time| SubmissionTime {
         time,
         source: TimeSource::Platform,
         commit: None,
     });
     // Each user has a copy of the assignment, with a due date that includes their extension.
-    let usual = time(&metadata["assignment"]["due_date"]);
-    let own = metadata["users"]
+    let course_due = time(&metadata["assignment"]["due_date"]);
+    let personal_due = metadata["users"]
         .as_array()
         .into_iter()
         .flatten()
         .filter_map(|user| time(&user["assignment"]["due_date"]));
     let extension = |due| Extension { scope: String::new(), length: Length::Until(due) };
     let person = Person {
-        extensions: own.filter(|due| Some(*due) > usual).map(extension).collect(),
+        extensions: personal_due.filter(|due| Some(*due) > course_due).map(extension).collect(),
         ..Person::default()
     };
     let mut member = Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };

@@ -67,52 +67,53 @@ pub struct BundleConfig {
 /// Returns an error if the reference fails or the file cannot be written.
 pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     let host = arguments.host;
-    if let Some(most) = host.max_minutes().filter(|most| arguments.minutes > *most) {
+    if let Some(max_minutes) = host.max_minutes().filter(|max_minutes| arguments.minutes > *max_minutes) {
         return Err(CliError::usage(format!(
-            "--minutes {} is too long: this platform would stop the grader first. Use at most {most}",
+            "--minutes {} is too long: this platform would stop the grader first. Use at most {max_minutes}",
             arguments.minutes
         )));
     }
     let kit = Kit::discover()?;
-    let mut ready =
+    let mut prepared_kit =
         PreparedKit::new(kit.clone(), Options { parts: arguments.part.clone(), ..Options::default() })?;
-    let rubric = load_rubric(arguments, &ready)?;
-    ready.allowance = CourseLimits::from_rubric(&rubric);
+    let rubric = load_rubric(arguments, &prepared_kit)?;
+    prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = arguments.seeds.or(rubric.seeds).unwrap_or(SEEDS);
     let seeds = Seeds { first: arguments.first_seed, count, secret: false };
-    let plan = BundleConfig {
+    let config = BundleConfig {
         host,
         kit: kit.version.clone(),
-        parts: ready.parts.iter().map(|part| (part.clone(), seeds)).collect(),
+        parts: prepared_kit.parts.iter().map(|part| (part.clone(), seeds)).collect(),
         seconds: arguments.minutes * 60,
         rubric,
         sandbox: arguments.sandbox,
     };
     // An empty class: only the reference is graded.
     let folder = tempfile::tempdir()
-        .map_err(|why| CliError::failed(format!("cannot create a temporary folder: {why}")))?;
-    ready
-        .grade(&Store::create(folder.path())?, SeedsByPart::reuse(plan.parts.clone()), &[])
-        .map_err(|why| CliError { sentence: format!("no bundle was written: {why}"), ..why })?;
-    let place = &arguments.out;
-    hosts::files(tree::files(&kit, &plan)?, &plan, &arguments.image)
-        .and_then(|files| write(&files, place))
-        .map_err(|why| CliError::usage(format!("cannot write {}: {why}", place.display())))?;
+        .map_err(|error| CliError::failed(format!("cannot create a temporary folder: {error}")))?;
+    prepared_kit
+        .grade(&Store::create(folder.path())?, SeedsByPart::reuse(config.parts.clone()), &[])
+        .map_err(|error| CliError { sentence: format!("no bundle was written: {error}"), ..error })?;
+    let path = &arguments.out;
+    hosts::files(tree::files(&kit, &config)?, &config, &arguments.image)
+        .and_then(|files| write(&files, path))
+        .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?;
     say!(
         "{} grades {}, running each test with seeds {} to {}.\n\n{}\nThen make a test submission, so that you \
          know before the deadline whether the platform can isolate students' programs.",
-        place.display(),
-        format_parts(&plan),
+        path.display(),
+        format_parts(&config),
         seeds.first,
         seeds.first + seeds.count - 1,
-        host.next_steps(&arguments.image, plan.seconds)
+        host.next_steps(&arguments.image, config.seconds)
     );
     Ok(ExitCode::SUCCESS)
 }
 
 /// Reads the rubric, and says which of its rules the platform cannot apply.
-fn load_rubric(arguments: &BundleArguments, ready: &PreparedKit) -> Result<Rubric, CliError> {
-    let rubric = arguments.rubric.as_ref().map(|path| Rubric::load(path, &ready.prepared.listed));
+fn load_rubric(arguments: &BundleArguments, prepared_kit: &PreparedKit) -> Result<Rubric, CliError> {
+    let rubric =
+        arguments.rubric.as_ref().map(|path| Rubric::load(path, &prepared_kit.artifacts.listed_tests));
     let mut rubric = rubric.transpose().map_err(CliError::usage)?.unwrap_or_default();
     rubric.notes.iter().for_each(|note| note!("{note}"));
     // The platform's machine is in another time zone.
@@ -128,7 +129,8 @@ fn load_rubric(arguments: &BundleArguments, ready: &PreparedKit) -> Result<Rubri
              left. `cargo grade run` calculates the final grades"
         );
     }
-    let mut tests = ready.prepared.listed.iter().filter(|test| ready.parts.contains(&test.part));
+    let mut tests =
+        prepared_kit.artifacts.listed_tests.iter().filter(|test| prepared_kit.parts.contains(&test.part));
     match tests.find(|test| arguments.host == Host::Classroom50 && rubric.worth(test).fract() != 0.0) {
         Some(test) => Err(CliError::usage(format!(
             "Classroom 50 only accepts whole points, but {} is worth {}. Change the points in the rubric",
@@ -139,13 +141,13 @@ fn load_rubric(arguments: &BundleArguments, ready: &PreparedKit) -> Result<Rubri
     }
 }
 
-fn format_parts(plan: &BundleConfig) -> String {
-    plan.parts.keys().cloned().collect::<Vec<_>>().join(", ")
+fn format_parts(config: &BundleConfig) -> String {
+    config.parts.keys().cloned().collect::<Vec<_>>().join(", ")
 }
 
 /// Writes the archive. Files that start with `#!` are executable.
-pub(super) fn write(files: &Files, place: &Path) -> std::io::Result<()> {
-    let part = place.with_extension("part");
+pub(super) fn write(files: &Files, path: &Path) -> std::io::Result<()> {
+    let part = path.with_extension("part");
     let mut archive = ZipWriter::new(File::create(&part)?);
     for (path, bytes) in files {
         let mode = if bytes.starts_with(b"#!") { 0o755 } else { 0o644 };
@@ -153,5 +155,5 @@ pub(super) fn write(files: &Files, place: &Path) -> std::io::Result<()> {
         archive.write_all(bytes)?;
     }
     archive.finish()?.sync_all()?;
-    std::fs::rename(&part, place)
+    std::fs::rename(&part, path)
 }

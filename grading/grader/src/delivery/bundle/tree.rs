@@ -34,23 +34,24 @@ const RUN_SCRIPT: &str = include_str!("run_autograder");
 ///
 /// # Errors
 /// Returns an error if a course file cannot be read.
-pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
+pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError> {
     let course = files::read_workspace(&kit.root).map_err(CliError::failed)?;
     let mut tree: Files = kit
         .starter
         .iter()
         .map(|(path, bytes)| (format!("{BUNDLED_STARTER_DIR}/{path}"), bytes.clone()))
         .collect();
-    let is_of_grader = |path: &str| {
+    let is_grader_file = |path: &str| {
         // The source directories also contain files that the code includes.
-        let inside = |package: &&str| {
-            path.strip_prefix(*package)
-                .is_some_and(|rest| rest.starts_with('/') && !OMITTED.iter().any(|one| rest.starts_with(one)))
+        let is_inside = |package: &&str| {
+            path.strip_prefix(*package).is_some_and(|rest| {
+                rest.starts_with('/') && !OMITTED.iter().any(|folder| rest.starts_with(folder))
+            })
         };
-        PACKAGES.iter().any(inside) || path == crate::runner::kit::CORES || path == "Cargo.lock"
+        PACKAGES.iter().any(is_inside) || path == crate::runner::kit::CORES || path == "Cargo.lock"
     };
-    let own = course.iter().filter(|(path, _)| is_of_grader(path));
-    tree.extend(own.map(|(path, bytes)| (path.clone(), bytes.clone())));
+    let grader_files = course.iter().filter(|(path, _)| is_grader_file(path));
+    tree.extend(grader_files.map(|(path, bytes)| (path.clone(), bytes.clone())));
     tree.insert(PLANTED_BUGS.0.to_owned(), PLANTED_BUGS.1.as_bytes().to_vec());
     tree.insert(INTERVIEW_TASKS.to_owned(), b"task = []\n".to_vec());
     let mut used = BTreeSet::new();
@@ -65,11 +66,12 @@ pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
         "Cargo.toml".to_owned(),
         workspace_manifest(kit, parse_manifest(&course, "Cargo.toml")?, &used).into_bytes(),
     );
-    let config = serde_json::to_string_pretty(plan).map_err(|why| CliError::failed(why.to_string()))?;
+    let config =
+        serde_json::to_string_pretty(bundle_config).map_err(|error| CliError::failed(error.to_string()))?;
     tree.insert(CONFIG_FILE.to_owned(), format!("{config}\n").into_bytes());
     tree.insert("setup.sh".to_owned(), SETUP_SCRIPT.replace("@RUST@", &compiler_version()).into_bytes());
     tree.insert("autograde".to_owned(), include_bytes!("autograde").to_vec());
-    if plan.host == Host::Gradescope {
+    if bundle_config.host == Host::Gradescope {
         tree.insert("run_autograder".to_owned(), RUN_SCRIPT.as_bytes().to_vec());
     }
     Ok(tree)
@@ -77,13 +79,13 @@ pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
 
 fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, CliError> {
     let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
-    text.parse().map_err(|why| CliError::failed(format!("cannot parse {path}: {why}")))
+    text.parse().map_err(|error| CliError::failed(format!("cannot parse {path}: {error}")))
 }
 
 /// Returns the names of all dependencies of a package.
 fn dependencies(manifest: &DocumentMut) -> BTreeSet<String> {
     let platforms = manifest.get("target").and_then(Item::as_table_like);
-    let platforms = platforms.into_iter().flat_map(|all| all.iter().map(|(_, one)| one));
+    let platforms = platforms.into_iter().flat_map(|platforms| platforms.iter().map(|(_, table)| table));
     let tables = std::iter::once(manifest.as_item()).chain(platforms);
     let lists = tables.filter_map(|table| table.get("dependencies")?.as_table_like());
     lists.flat_map(TableLike::iter).map(|(name, _)| name.to_owned()).collect()
@@ -99,17 +101,18 @@ fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<Stri
         shared.retain(|name, _| used.contains(name));
         for (_, dependency) in shared.iter_mut() {
             let Some(path) = dependency.get_mut("path").and_then(Item::as_value_mut) else { continue };
-            let place = path.as_str().unwrap_or_default().to_owned();
-            if !PACKAGES.contains(&place.as_str()) {
-                *path = Value::from(format!("{BUNDLED_STARTER_DIR}/{place}"));
+            let relative_path = path.as_str().unwrap_or_default().to_owned();
+            if !PACKAGES.contains(&relative_path.as_str()) {
+                *path = Value::from(format!("{BUNDLED_STARTER_DIR}/{relative_path}"));
             }
         }
     }
     // Profile settings for students' crates would match no package here, and cargo would warn about them in every
     // build.
     let students: BTreeSet<&str> =
-        kit.list.files().into_iter().filter_map(|file| Some(file.split_once('/')?.0)).collect();
-    let settings = manifest.get_mut("profile").and_then(|all| all.get_mut("dev")?.get_mut("package"));
+        kit.student_files.files().into_iter().filter_map(|file| Some(file.split_once('/')?.0)).collect();
+    let settings =
+        manifest.get_mut("profile").and_then(|profiles| profiles.get_mut("dev")?.get_mut("package"));
     if let Some(settings) = settings.and_then(Item::as_table_mut) {
         settings.retain(|package, _| !students.contains(package));
     }
@@ -119,10 +122,10 @@ fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<Stri
 /// Returns the version of the compiler that built this grader, for example `1.95.0`, or the latest stable version if it
 /// is unknown.
 fn compiler_version() -> String {
-    let said =
+    let stdout =
         Command::new("rustc").arg("--version").output().map(|output| output.stdout).unwrap_or_default();
-    let said = String::from_utf8_lossy(&said).into_owned();
-    let version = said.split_whitespace().nth(1).unwrap_or_default();
+    let stdout = String::from_utf8_lossy(&stdout).into_owned();
+    let version = stdout.split_whitespace().nth(1).unwrap_or_default();
     let is_release = !version.is_empty() && version.bytes().all(|byte| byte == b'.' || byte.is_ascii_digit());
     if is_release { version.to_owned() } else { "stable".to_owned() }
 }

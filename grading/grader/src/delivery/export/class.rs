@@ -12,14 +12,14 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 ///
 /// # Errors
 /// Returns an error if the XML cannot be written.
-pub fn junit(book: &Gradebook) -> Result<String, CliError> {
+pub fn junit(gradebook: &Gradebook) -> Result<String, CliError> {
     let mut report = Report::new("grades");
-    for row in &book.rows {
+    for row in &gradebook.rows {
         let mut suite = TestSuite::new(sanitize(&row.member.id));
         suite.add_test_cases(row.student.results().map(|result| case(row, result)));
         report.add_test_suite(suite);
     }
-    report.to_string().map_err(|why| CliError::failed(format!("cannot write the results as XML: {why}")))
+    report.to_string().map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))
 }
 
 fn case(row: &Row, result: &TestResult) -> TestCase {
@@ -39,19 +39,19 @@ fn case(row: &Row, result: &TestResult) -> TestCase {
 }
 
 /// Returns the class as a Markdown table.
-pub fn markdown_table(book: &Gradebook) -> String {
-    let labs = labs(book.rows.iter().map(|row| &row.student));
+pub fn markdown_table(gradebook: &Gradebook) -> String {
+    let labs = labs(gradebook.rows.iter().map(|row| &row.student));
     let mut out = format!(
         "| student | {} | first problem |\n|---|{}---|\n",
         labs.join(" | "),
         "---:|".repeat(labs.len())
     );
-    for row in &book.rows {
+    for row in &gradebook.rows {
         let points = labs.iter().map(|lab| {
             let points = row.points(lab);
-            format!("{} of {}", points.format_short(), format_points(points.most))
+            format!("{} of {}", points.format_short(), format_points(points.max))
         });
-        let trouble = match (&row.member.submission, row.student.first_problem()) {
+        let problem = match (&row.member.submission, row.student.first_problem()) {
             (None, _) => "no submission".to_owned(),
             (_, None) => String::new(),
             (_, Some(result)) => {
@@ -62,11 +62,11 @@ pub fn markdown_table(book: &Gradebook) -> String {
         };
         let points = points.collect::<Vec<_>>().join(" | ");
         out.push_str(&format!(
-            "| {} | {points} | {trouble} |\n",
+            "| {} | {points} | {problem} |\n",
             escape_markdown(&row.member.display_name())
         ));
     }
-    if book.rows.iter().any(Row::needs_review) {
+    if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str("\n?: some tests could not be graded and need review.\n");
     }
     out

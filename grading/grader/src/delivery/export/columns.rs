@@ -17,16 +17,16 @@ pub(super) type ColumnAssignment = (usize, String);
 pub(super) fn choose(
     titles: &[(usize, String)],
     graded: &[String],
-    asked: &[String],
+    requested: &[String],
 ) -> Result<Vec<ColumnAssignment>, CliError> {
-    let all = || titles.iter().map(|(_, title)| format!("`{title}`")).collect::<Vec<_>>().join(", ");
-    if asked.is_empty() {
+    let title_list = || titles.iter().map(|(_, title)| format!("`{title}`")).collect::<Vec<_>>().join(", ");
+    if requested.is_empty() {
         let mut chosen: Vec<ColumnAssignment> = Vec::new();
         for (column, title) in titles {
             // `Lab 2b` matches lab2b, but not lab2.
             let Some(part) = graded.iter().find(|part| mentions(title, part)) else { continue };
-            if let Some((other, _)) = chosen.iter().find(|(_, one)| one == part) {
-                let other = titles.iter().find(|(one, _)| one == other).map_or("", |(_, title)| title);
+            if let Some((other, _)) = chosen.iter().find(|(_, assigned)| assigned == part) {
+                let other = titles.iter().find(|(column, _)| column == other).map_or("", |(_, title)| title);
                 return Err(CliError::usage(format!(
                     "both `{other}` and `{title}` match {part}. Select one with --column '{part}={title}'"
                 )));
@@ -39,13 +39,13 @@ pub(super) fn choose(
                 "no column matches {}. Select one, for example with --column '{part}=NAME'. The file \
                  contains {}",
                 graded.join(", "),
-                if titles.is_empty() { "no grade columns".to_owned() } else { all() }
+                if titles.is_empty() { "no grade columns".to_owned() } else { title_list() }
             )));
         }
         return Ok(chosen);
     }
     let mut chosen = Vec::new();
-    for pair in asked {
+    for pair in requested {
         let Some((part, title)) = pair.split_once('=') else {
             return Err(CliError::usage(format!(
                 "invalid column `{pair}`; expected PART=COLUMN, for example --column 'lab2=Lab 2'"
@@ -53,29 +53,32 @@ pub(super) fn choose(
         };
         let part = part.trim();
         let title = title.trim();
-        if part != TOTAL && !graded.iter().any(|one| one == part) {
-            let known: Vec<String> = graded.iter().cloned().chain([TOTAL.to_owned()]).collect();
-            return Err(CliError::usage(suggest::unknown_prefix(part, &known)));
+        if part != TOTAL && !graded.iter().any(|name| name == part) {
+            let known_parts: Vec<String> = graded.iter().cloned().chain([TOTAL.to_owned()]).collect();
+            return Err(CliError::usage(suggest::unknown_prefix(part, &known_parts)));
         }
-        let same = |exact: bool| {
-            let like = |other: &str| {
+        let matching_columns = |exact: bool| {
+            let is_match = |other: &str| {
                 if exact { other == title } else { other.to_lowercase().contains(&title.to_lowercase()) }
             };
-            titles.iter().filter(|(_, other)| like(other)).map(|(column, _)| *column).collect::<Vec<_>>()
+            titles.iter().filter(|(_, other)| is_match(other)).map(|(column, _)| *column).collect::<Vec<_>>()
         };
-        let found = [same(true), same(false)].into_iter().find(|found| !found.is_empty()).unwrap_or_default();
-        match found[..] {
+        let columns = [matching_columns(true), matching_columns(false)]
+            .into_iter()
+            .find(|columns| !columns.is_empty())
+            .unwrap_or_default();
+        match columns[..] {
             [column] => chosen.push((column, part.to_owned())),
             [] => {
                 return Err(CliError::usage(format!(
                     "unknown column `{title}`; the file contains {}",
-                    all()
+                    title_list()
                 )));
             }
             _ => {
                 return Err(CliError::usage(format!(
                     "several columns match `{title}`. Specify one of these full titles: {}",
-                    all()
+                    title_list()
                 )));
             }
         }
@@ -86,17 +89,18 @@ pub(super) fn choose(
 /// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)` matches `lab2`.
 fn mentions(title: &str, name: &str) -> bool {
     let title = title.to_lowercase();
-    let is_blank = |letter: char| " -_.".contains(letter);
-    let begins = title.char_indices().filter(|(at, _)| !title[..*at].ends_with(char::is_alphanumeric));
-    begins.into_iter().any(|(at, _)| {
-        let mut letters = title[at..].chars().peekable();
-        for wanted in name.chars() {
-            while letters.next_if(|letter| is_blank(*letter)).is_some() {}
-            if letters.next() != Some(wanted) {
+    let is_blank = |ch: char| " -_.".contains(ch);
+    let word_starts =
+        title.char_indices().filter(|(start, _)| !title[..*start].ends_with(char::is_alphanumeric));
+    word_starts.into_iter().any(|(start, _)| {
+        let mut chars = title[start..].chars().peekable();
+        for expected in name.chars() {
+            while chars.next_if(|ch| is_blank(*ch)).is_some() {}
+            if chars.next() != Some(expected) {
                 return false;
             }
         }
         // `Lab 2 b` does not match `lab2`, but `Lab 2 basics` does.
-        !letters.next().is_some_and(char::is_alphanumeric)
+        !chars.next().is_some_and(char::is_alphanumeric)
     })
 }

@@ -80,9 +80,9 @@ pub struct FilledGradebook {
 pub fn fill(
     bytes: &[u8],
     platform: Platform,
-    book: &Gradebook,
-    asked: &[String],
-    nothing_is_zero: bool,
+    gradebook: &Gradebook,
+    requested: &[String],
+    missing_is_zero: bool,
 ) -> Result<FilledGradebook, CliError> {
     let name = platform.name();
     let mut table = Table::read(bytes, |table| title_row(table, platform).is_some()).ok_or_else(|| {
@@ -95,72 +95,78 @@ pub fn fill(
     if let (Platform::Moodle, Some(column)) = (platform, address_column(&table, titles)) {
         readable.set(titles, column, "Email address");
     }
-    let (list, lines) = ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
-        .map_err(|why| CliError::usage(format!("the gradebook{why}")))?;
+    let (class_list, lines) =
+        ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
+            .map_err(|error| CliError::usage(format!("the gradebook{error}")))?;
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
-    let graded = graded_parts(book);
-    let unread = ignored_column_notes(&table, titles, platform);
+    let graded = graded_parts(gradebook);
+    let ignored_columns = ignored_column_notes(&table, titles, platform);
     let chosen =
-        columns::choose(&grade_columns(&table, titles, platform), &graded, asked).map_err(|why| {
-            CliError { sentence: [vec![why.sentence], unread.clone()].concat().join(". "), ..why }
+        columns::choose(&grade_columns(&table, titles, platform), &graded, requested).map_err(|error| {
+            CliError {
+                sentence: [vec![error.sentence], ignored_columns.clone()].concat().join(". "),
+                ..error
+            }
         })?;
-    let index = Index::new(&list.people);
-    let Matches { found, by_name, unmatched } = match_people(&index, &book.rows);
+    let index = Index::new(&class_list.people);
+    let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);
     let comma = table.has_decimal_commas();
-    let mut notes = unread;
+    let mut notes = ignored_columns;
     for (column, part) in &chosen {
         let scope = if part == TOTAL { "" } else { part };
-        let highest = max_accepted_grade(&table, *column, platform);
+        let max_grade = max_accepted_grade(&table, *column, platform);
         let mut too_high = Vec::new();
         let title = table.cell(titles, *column);
         let mut entered = 0;
-        let mut open = Vec::new();
+        let mut ungraded = Vec::new();
         let mut excused = Vec::new();
-        let mut nothing = Vec::new();
-        for (person, row) in &found {
-            let Some(place) = rows[*person] else { continue };
+        let mut not_submitted = Vec::new();
+        for (person, row) in &rows_by_person {
+            let Some(row_index) = rows[*person] else { continue };
             let points = row.points(scope);
-            let who = list.people[*person].name.clone();
-            let who = if who.is_empty() { row.member.id.clone() } else { who };
-            if CANVAS_LOCKED_CELLS.contains(&table.cell(place, *column).as_str()) {
-                excused.push(who);
-            } else if !nothing_is_zero && (row.member.submission.is_none() || points.most == 0.0) {
-                nothing.push(who);
-            } else if points.open > 0.0 {
-                open.push(who);
-            } else if points.points > highest {
-                too_high.push(format!("{who} ({})", format_points(points.points)));
+            let name = class_list.people[*person].name.clone();
+            let name = if name.is_empty() { row.member.id.clone() } else { name };
+            if CANVAS_LOCKED_CELLS.contains(&table.cell(row_index, *column).as_str()) {
+                excused.push(name);
+            } else if !missing_is_zero && (row.member.submission.is_none() || points.max == 0.0) {
+                not_submitted.push(name);
+            } else if points.ungraded > 0.0 {
+                ungraded.push(name);
+            } else if points.points > max_grade {
+                too_high.push(format!("{name} ({})", format_points(points.points)));
             } else {
                 let points = format_points(points.points);
-                table.set(place, *column, &if comma { points.replace('.', ",") } else { points });
+                table.set(row_index, *column, &if comma { points.replace('.', ",") } else { points });
                 entered += 1;
             }
         }
         notes.push(format!(
             "`{title}` now contains the {part} points for {entered} of {} people.",
-            list.people.len()
+            class_list.people.len()
         ));
-        let most = found.values().map(|row| row.points(scope).most).fold(0.0, f64::max);
-        notes.extend(mismatched_maximum(&table, *column, most).map(|possible| {
+        let max = rows_by_person.values().map(|row| row.points(scope).max).fold(0.0, f64::max);
+        notes.extend(mismatched_maximum(&table, *column, max).map(|column_max| {
             format!(
-                "This column is worth {possible} points in {name}, but {part} is worth {}. Change the maximum in \
+                "This column is worth {column_max} points in {name}, but {part} is worth {}. Change the maximum in \
                  {name}.",
-                format_points(most)
+                format_points(max)
             )
         }));
         let skipped = [
             ("Moodle rejects the whole file if a grade is above 100", too_high),
-            ("Not fully graded", open),
-            ("No submission", nothing),
+            ("Not fully graded", ungraded),
+            ("No submission", not_submitted),
             ("Excused or not assigned", excused),
         ];
         for (reason, names) in skipped {
             notes.extend(list_note(&format!("{reason}; these cells are unchanged"), &names));
         }
     }
-    let missing = list.people.iter().enumerate().filter(|(person, _)| !found.contains_key(person));
-    let missing: Vec<String> =
-        missing.map(|(_, one)| if one.name.is_empty() { one.id.clone() } else { one.name.clone() }).collect();
+    let missing =
+        class_list.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
+    let missing: Vec<String> = missing
+        .map(|(_, person)| if person.name.is_empty() { person.id.clone() } else { person.name.clone() })
+        .collect();
     notes.extend(list_note("Matched only by name, so please check", &by_name));
     notes.extend(list_note("In the gradebook, but not in the grades", &missing));
     notes.extend(list_note("In the grades, but not in the gradebook", &unmatched));
@@ -173,8 +179,8 @@ fn list_note(heading: &str, names: &[String]) -> Option<String> {
 }
 
 /// Returns the labs and parts for which at least one student has points.
-fn graded_parts(book: &Gradebook) -> Vec<String> {
-    let parts = book.rows.iter().flat_map(|row| row.student.parts.keys());
+fn graded_parts(gradebook: &Gradebook) -> Vec<String> {
+    let parts = gradebook.rows.iter().flat_map(|row| row.student.parts.keys());
     let names: BTreeSet<&str> = parts.flat_map(|part| [part.as_str(), lab(part)]).collect();
     names.into_iter().map(str::to_owned).collect()
 }
@@ -208,23 +214,23 @@ fn address_column(table: &Table, titles: usize) -> Option<usize> {
 
 /// Returns the grade columns and their titles.
 fn grade_columns(table: &Table, titles: usize, platform: Platform) -> Vec<(usize, String)> {
-    let all = table.row(titles);
-    let about_people = match platform {
-        Platform::Canvas => all.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
+    let headers = table.row(titles);
+    let last_personal_column = match platform {
+        Platform::Canvas => headers.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
         // Each site chooses which personal data it exports, and in which order.
         Platform::Moodle => None,
     };
-    let takes_points = |title: &str| match platform {
+    let accepts_points = |title: &str| match platform {
         Platform::Canvas => !CANVAS_IGNORED_TITLES.iter().any(|other| title.contains(other)),
         Platform::Moodle => !MOODLE_OTHER_FORMATS.iter().any(|end| title.to_lowercase().ends_with(end)),
     };
-    let all = all.into_iter().enumerate().skip(about_people.map_or(0, |last| last + 1));
-    all.filter(|(_, title)| !title.is_empty() && takes_points(title)).collect()
+    let columns = headers.into_iter().enumerate().skip(last_personal_column.map_or(0, |last| last + 1));
+    columns.filter(|(_, title)| !title.is_empty() && accepts_points(title)).collect()
 }
 
 /// Returns notes about assignments that Canvas ignores because of their titles.
 fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec<String> {
-    let sentence = |title: String| {
+    let message = |title: String| {
         // An assignment's title ends with its ID; the titles of Canvas's own totals do not.
         let (_, number) = title.strip_suffix(')')?.rsplit_once(" (")?;
         let word = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))?;
@@ -235,8 +241,8 @@ fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec
             )
         })
     };
-    let all = if platform == Platform::Canvas { table.row(titles) } else { Vec::new() };
-    all.into_iter().filter_map(sentence).collect()
+    let headers = if platform == Platform::Canvas { table.row(titles) } else { Vec::new() };
+    headers.into_iter().filter_map(message).collect()
 }
 
 /// Returns the highest grade that the platform accepts in this column. If the column already contains a grade above the
@@ -248,10 +254,10 @@ fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
 }
 
 /// Returns the column's maximum points in Canvas, if that value differs from `most`.
-fn mismatched_maximum(table: &Table, column: usize, most: f64) -> Option<String> {
+fn mismatched_maximum(table: &Table, column: usize, max: f64) -> Option<String> {
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
-    let told = table.cell(row, column);
-    let possible: f64 = told.replace(',', ".").parse().ok()?;
-    ((possible - most).abs() > 0.005).then_some(told)
+    let cell = table.cell(row, column);
+    let column_max: f64 = cell.replace(',', ".").parse().ok()?;
+    ((column_max - max).abs() > 0.005).then_some(cell)
 }

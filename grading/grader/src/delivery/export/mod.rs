@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Runs the command.
-pub fn main(what: &Export) -> Result<ExitCode, CliError> {
-    match what {
+pub fn main(export: &Export) -> Result<ExitCode, CliError> {
+    match export {
         Export::Canvas(arguments) => fill(arguments, Platform::Canvas),
         Export::Moodle(arguments) => fill(arguments, Platform::Moodle),
         Export::Junit(arguments) => write(arguments, &class::junit(&load_gradebook(arguments)?)?),
@@ -42,26 +42,26 @@ fn load_gradebook(arguments: &ClassArguments) -> Result<Gradebook, CliError> {
 /// Exports one student's results for a platform, omitting anything hidden from students.
 fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.class.grades.grades)?;
-    let book = Gradebook::load(&store)?;
-    let known: Vec<String> = book.rows.iter().map(|row| row.member.id.clone()).collect();
-    let row = match (&arguments.student, &book.rows[..]) {
-        (None, [only]) => Some(only),
+    let gradebook = Gradebook::load(&store)?;
+    let known_ids: Vec<String> = gradebook.rows.iter().map(|row| row.member.id.clone()).collect();
+    let row = match (&arguments.student, &gradebook.rows[..]) {
+        (None, [row]) => Some(row),
         (None, _) => {
             return Err(CliError::usage(format!(
                 "the grades contain {} students. Specify one, for example {}",
-                known.len(),
-                known.first().map_or("alice", String::as_str)
+                known_ids.len(),
+                known_ids.first().map_or("alice", String::as_str)
             )));
         }
         (Some(id), rows) => rows.iter().find(|row| row.member.id == *id),
     };
-    let asked = arguments.student.as_deref().unwrap_or_default();
-    let row = row.ok_or_else(|| CliError::usage(suggest::unknown_prefix(asked, &known)))?;
+    let student = arguments.student.as_deref().unwrap_or_default();
+    let row = row.ok_or_else(|| CliError::usage(suggest::unknown_prefix(student, &known_ids)))?;
     row.range_warnings().iter().for_each(|warning| note!("{warning}"));
     let row = platforms::for_student(row, &seeds::published(&store)?);
-    let text = platforms::render(format, &row, &book.rubric.hidden)?;
-    let leads_to = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
-    if format == Format::Codegrade && leads_to(1) != leads_to(3) {
+    let text = platforms::render(format, &row, &gradebook.rubric.hidden)?;
+    let fd_target = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
+    if format == Format::Codegrade && fd_target(1) != fd_target(3) {
         note!("CodeGrade reads points from file descriptor 3. Add >&3 to the command in its Custom Test");
     }
     write(&arguments.class, &text)
@@ -71,35 +71,35 @@ fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<
 fn write(arguments: &ClassArguments, text: &str) -> Result<ExitCode, CliError> {
     match &arguments.out {
         None => say!("{}", text.trim_end_matches('\n')),
-        Some(place) => std::fs::write(place, text)
-            .map_err(|why| CliError::usage(format!("cannot write {}: {why}", place.display())))?,
+        Some(path) => std::fs::write(path, text)
+            .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
 fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, CliError> {
-    let book = Gradebook::load(&Store::open(&arguments.grades.grades)?)?;
-    summary::warn(&book);
-    let place = &arguments.file;
-    let bytes = std::fs::read(place)
-        .map_err(|why| CliError::usage(format!("cannot read {}: {why}", place.display())))?;
+    let gradebook = Gradebook::load(&Store::open(&arguments.grades.grades)?)?;
+    summary::warn(&gradebook);
+    let path = &arguments.file;
+    let bytes = std::fs::read(path)
+        .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))?;
     let FilledGradebook { bytes, notes } =
-        gradebook::fill(&bytes, platform, &book, &arguments.column, arguments.nothing_is_zero)?;
-    let out = arguments.out.clone().unwrap_or_else(|| default_output_path(place));
-    if out.canonicalize().is_ok_and(|out| place.canonicalize().is_ok_and(|place| place == out)) {
+        gradebook::fill(&bytes, platform, &gradebook, &arguments.column, arguments.missing_is_zero)?;
+    let out = arguments.out.clone().unwrap_or_else(|| default_output_path(path));
+    if out.canonicalize().is_ok_and(|out| path.canonicalize().is_ok_and(|path| path == out)) {
         return Err(CliError::usage(
             "refusing to overwrite the exported gradebook. Choose a different file with --out",
         ));
     }
     std::fs::write(&out, bytes)
-        .map_err(|why| CliError::usage(format!("cannot write {}: {why}", out.display())))?;
+        .map_err(|error| CliError::usage(format!("cannot write {}: {error}", out.display())))?;
     say!("{}\n\nImport {}.", notes.join("\n"), out.display());
     Ok(ExitCode::SUCCESS)
 }
 
 /// Returns the default name of the filled file: `Grades-filled.csv` for `Grades.csv`.
-fn default_output_path(place: &Path) -> PathBuf {
-    let stem = place.file_stem().unwrap_or_default().to_string_lossy();
-    let end = place.extension().map_or_else(String::new, |end| format!(".{}", end.to_string_lossy()));
-    place.with_file_name(format!("{stem}-filled{end}"))
+fn default_output_path(path: &Path) -> PathBuf {
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let end = path.extension().map_or_else(String::new, |end| format!(".{}", end.to_string_lossy()));
+    path.with_file_name(format!("{stem}-filled{end}"))
 }

@@ -26,15 +26,19 @@ const NAMES: &str = "similarity.csv";
 /// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let place = &arguments.out;
-    ensure_empty(place, "Choose a different folder with --out, or delete it")?;
+    let folder = &arguments.out;
+    ensure_empty(folder, "Choose a different folder with --out, or delete it")?;
     let base = Kit::discover()?.stubs();
     let mut students = Vec::new();
     let rows = Gradebook::load(&store)?.rows;
     for student in store.students()? {
         // Compare the files that earned the points, which may be those of an earlier attempt.
-        let student =
-            rows.iter().map(|row| &row.student).find(|own| own.id == student.id).cloned().unwrap_or(student);
+        let student = rows
+            .iter()
+            .map(|row| &row.student)
+            .find(|graded| graded.id == student.id)
+            .cloned()
+            .unwrap_or(student);
         let files = store.load_graded_files(&student)?;
         if !files.is_empty() {
             students.push((hash(&files), student.id, files));
@@ -43,16 +47,16 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     // Sort so that the numbering reveals nothing about the names.
     students.sort();
     let (tree, names) = build_export(arguments.tool, &base, &students);
-    std::fs::create_dir_all(place)
-        .map_err(|why| CliError::usage(format!("cannot create {}: {why}", place.display())))?;
-    files::write(&tree, place).map_err(CliError::failed)?;
+    std::fs::create_dir_all(folder)
+        .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
+    files::write(&tree, folder).map_err(CliError::failed)?;
     store.write(&store.path.join(NAMES), names.as_bytes())?;
     say!(
         "{} contains {} anonymized submissions. {} maps the numbers to names; do not share it.\n\n  {}",
-        place.display(),
+        folder.display(),
         students.len(),
         store.path.join(NAMES).display(),
-        command(arguments.tool, place)
+        command(arguments.tool, folder)
     );
     if arguments.tool == Tool::Jplag {
         say!(
@@ -72,10 +76,10 @@ pub fn build_export(tool: Tool, base: &Files, students: &[(String, String, Files
             tree.extend(files.iter().map(|(path, bytes)| (format!("{name}/{path}"), bytes.clone())));
         }
         Tool::Dolos => {
-            let all = files
+            let contents = files
                 .iter()
                 .flat_map(|(path, bytes)| [format!("// {path}\n").as_bytes(), bytes, b"\n"].concat());
-            tree.insert(format!("{name}.rs"), all.collect());
+            tree.insert(format!("{name}.rs"), contents.collect());
         }
     };
     add("base", base);
@@ -88,12 +92,12 @@ pub fn build_export(tool: Tool, base: &Files, students: &[(String, String, Files
 }
 
 /// Returns the command to run next.
-fn command(tool: Tool, place: &Path) -> String {
-    let place = place.to_string_lossy();
-    let place = scenario::shell_word(&place);
+fn command(tool: Tool, folder: &Path) -> String {
+    let folder = folder.to_string_lossy();
+    let folder = scenario::shell_word(&folder);
     match tool {
-        Tool::Jplag => format!("java -jar jplag.jar -l rust -bc {place}/base {place}/submissions"),
-        Tool::Dolos => format!("dolos run -l rust -i {place}/base.rs {place}/submissions/*.rs"),
-        Tool::Compare50 => format!("compare50 {place}/submissions/* -d {place}/base/* -o {place}/report"),
+        Tool::Jplag => format!("java -jar jplag.jar -l rust -bc {folder}/base {folder}/submissions"),
+        Tool::Dolos => format!("dolos run -l rust -i {folder}/base.rs {folder}/submissions/*.rs"),
+        Tool::Compare50 => format!("compare50 {folder}/submissions/* -d {folder}/base/* -o {folder}/report"),
     }
 }

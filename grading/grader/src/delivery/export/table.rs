@@ -36,25 +36,25 @@ pub struct Table {
 
 impl Table {
     /// Parses a file with the first common delimiter for which `is_right` accepts the result.
-    pub fn read(bytes: &[u8], is_right: impl Fn(&Table) -> bool) -> Option<Table> {
+    pub fn read(bytes: &[u8], is_valid: impl Fn(&Table) -> bool) -> Option<Table> {
         let (encoding, text) = decode(bytes);
         let table = |delimiter| {
             let rows = split(&text, delimiter);
             Table { encoding, text: text.clone(), delimiter, rows, changes: BTreeMap::new() }
         };
-        [',', ';', '\t', '|'].into_iter().map(table).find(is_right)
+        [',', ';', '\t', '|'].into_iter().map(table).find(is_valid)
     }
 
     /// Returns the text with the edits applied.
     pub fn text(&self) -> String {
         let mut text = String::with_capacity(self.text.len());
-        let mut at = 0;
-        for (place, new) in self.changes.values() {
-            text.push_str(&self.text[at..place.start]);
+        let mut position = 0;
+        for (range, new) in self.changes.values() {
+            text.push_str(&self.text[position..range.start]);
             text.push_str(new);
-            at = place.end;
+            position = range.end;
         }
-        text + &self.text[at..]
+        text + &self.text[position..]
     }
 
     /// Returns the number of rows.
@@ -69,10 +69,10 @@ impl Table {
 
     /// Returns the contents of a cell without quotes; empty if there is no such cell.
     pub fn cell(&self, row: usize, column: usize) -> String {
-        let Some(place) = self.rows.get(row).and_then(|row| row.cells.get(column)) else {
+        let Some(range) = self.rows.get(row).and_then(|row| row.cells.get(column)) else {
             return String::new();
         };
-        let cell = self.text[place.clone()].trim_start_matches('\u{feff}');
+        let cell = self.text[range.clone()].trim_start_matches('\u{feff}');
         let quoted = cell.strip_prefix('"').map(|cell| cell.strip_suffix('"').unwrap_or(cell));
         quoted.map_or_else(|| cell.trim().to_owned(), |cell| cell.replace("\"\"", "\""))
     }
@@ -85,20 +85,20 @@ impl Table {
 
     /// Replaces the contents of a cell. Does nothing if the row is too short.
     pub fn set(&mut self, row: usize, column: usize, new: &str) {
-        if let Some(place) = self.rows.get(row).and_then(|row| row.cells.get(column)) {
-            let was_quoted = self.text[place.clone()].starts_with('"');
+        if let Some(range) = self.rows.get(row).and_then(|row| row.cells.get(column)) {
+            let was_quoted = self.text[range.clone()].starts_with('"');
             let quote = if was_quoted || new.contains([self.delimiter, '"', '\n']) { "\"" } else { "" };
             let new = format!("{quote}{}{quote}", new.replace('"', "\"\""));
-            self.changes.insert(place.start, (place.clone(), new));
+            self.changes.insert(range.start, (range.clone(), new));
         }
     }
 
     /// Returns whether the numbers in the file use decimal commas.
     pub fn has_decimal_commas(&self) -> bool {
         let is_number = |cell: &str, sign| {
-            cell.split_once(sign).is_some_and(|(whole, rest)| {
+            cell.split_once(sign).is_some_and(|(integer, rest)| {
                 let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-                digits(whole) && digits(rest)
+                digits(integer) && digits(rest)
             })
         };
         let cells = || (0..self.row_count()).flat_map(|row| self.row(row));
@@ -112,7 +112,7 @@ impl Table {
             Encoding::Utf8 => text.into_bytes(),
             Encoding::Utf16Little => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             Encoding::Utf16Big => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-            Encoding::Bytes => text.chars().map(|letter| letter as u8).collect(),
+            Encoding::Bytes => text.chars().map(|ch| ch as u8).collect(),
         }
     }
 }
@@ -123,12 +123,12 @@ fn decode(bytes: &[u8]) -> (Encoding, String) {
         let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| join([pair[0], pair[1]])).collect();
         String::from_utf16(&units).ok().filter(|_| bytes.len().is_multiple_of(2))
     };
-    let wide = match bytes {
+    let utf16 = match bytes {
         [0xff, 0xfe, ..] => pairs(u16::from_le_bytes).map(|text| (Encoding::Utf16Little, text)),
         [0xfe, 0xff, ..] => pairs(u16::from_be_bytes).map(|text| (Encoding::Utf16Big, text)),
         _ => None,
     };
-    wide.unwrap_or_else(|| match std::str::from_utf8(bytes) {
+    utf16.unwrap_or_else(|| match std::str::from_utf8(bytes) {
         Ok(text) => (Encoding::Utf8, text.to_owned()),
         Err(_) => (Encoding::Bytes, bytes.iter().map(|byte| char::from(*byte)).collect()),
     })
@@ -141,26 +141,26 @@ fn split(text: &str, delimiter: char) -> Vec<Line> {
     let mut start = 0;
     let mut is_quoted = false;
     let mut number = 1;
-    let mut letters = text.char_indices().peekable();
-    while let Some((at, letter)) = letters.next() {
-        let is_end = letter == '\n' || letter == '\r';
-        let ends_pair = letter == '\r' && letters.peek().is_some_and(|(_, next)| *next == '\n');
-        number += u64::from(is_end && !ends_pair);
-        if letter == '"' && (is_quoted || text[start..at].trim_matches('\u{feff}').is_empty()) {
+    let mut chars = text.char_indices().peekable();
+    while let Some((offset, ch)) = chars.next() {
+        let is_line_end = ch == '\n' || ch == '\r';
+        let starts_crlf = ch == '\r' && chars.peek().is_some_and(|(_, next)| *next == '\n');
+        number += u64::from(is_line_end && !starts_crlf);
+        if ch == '"' && (is_quoted || text[start..offset].trim_matches('\u{feff}').is_empty()) {
             // A doubled quote closes the quoted section and immediately reopens it.
             is_quoted = !is_quoted;
-        } else if letter == '"' && text[start..at].ends_with('"') {
+        } else if ch == '"' && text[start..offset].ends_with('"') {
             is_quoted = true;
-        } else if !is_quoted && letter == delimiter {
-            row.cells.push(start..at);
-            start = at + letter.len_utf8();
-        } else if !is_quoted && is_end {
-            row.cells.push(start..at);
-            if ends_pair {
-                letters.next();
+        } else if !is_quoted && ch == delimiter {
+            row.cells.push(start..offset);
+            start = offset + ch.len_utf8();
+        } else if !is_quoted && is_line_end {
+            row.cells.push(start..offset);
+            if starts_crlf {
+                chars.next();
                 number += 1;
             }
-            start = letters.peek().map_or(text.len(), |(next, _)| *next);
+            start = chars.peek().map_or(text.len(), |(next, _)| *next);
             rows.push(std::mem::replace(&mut row, Line { number, cells: Vec::new() }));
         }
     }

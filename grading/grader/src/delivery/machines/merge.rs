@@ -27,11 +27,11 @@ type ResultsById = BTreeMap<String, (Student, usize)>;
 /// Returns an error if results are missing, duplicated or inconsistent. The message says what to do.
 pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     let folders: Vec<Store> =
-        arguments.folders.iter().map(|place| Store::open(place)).collect::<Result<_, _>>()?;
-    let mut found = ResultsById::new();
+        arguments.folders.iter().map(|folder| Store::open(folder)).collect::<Result<_, _>>()?;
+    let mut results = ResultsById::new();
     for (number, folder) in folders.iter().enumerate() {
         for student in folder.students()? {
-            if let Some((other, before)) = found.insert(student.id.clone(), (student, number)) {
+            if let Some((other, before)) = results.insert(student.id.clone(), (student, number)) {
                 return Err(CliError::usage(format!(
                     "{} was graded in both {} and {}. Leave one of them out",
                     other.id,
@@ -41,20 +41,20 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
             }
         }
     }
-    check_complete(&folders, &found)?;
-    check_conditions(&folders, &found)?;
+    check_complete(&folders, &results)?;
+    check_conditions(&folders, &results)?;
     let rubric = read_common_file(&folders, RUBRIC, "rubrics")?;
     let secret = read_common_file(&folders, seeds::FILE, "secret seeds")?;
     let out = Store::create(&arguments.out)?;
     // The folder may contain adjustments and published grades.
-    if let Some(lost) = out.students()?.iter().find(|student| !found.contains_key(&student.id)) {
+    if let Some(missing) = out.students()?.iter().find(|student| !results.contains_key(&student.id)) {
         return Err(CliError::usage(format!(
             "{} contains grades for {}, who is not in any of the input folders. Choose a different folder with --out",
             out.path.display(),
-            lost.id
+            missing.id
         )));
     }
-    for (student, number) in found.values() {
+    for (student, number) in results.values() {
         let attempts = folders[*number].attempts(&student.id)?;
         out.save_attempts(&student.id, &attempts)?;
         let versions = attempts.iter().map(|attempt| &attempt.results).chain([student]);
@@ -76,8 +76,8 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     }
     Decisions::merge(&folders, &out)?;
     for folder in &folders {
-        for one in Adjustments::load(&folder.path).map_err(CliError::usage)?.all {
-            Adjustments::append(&out.path, one).map_err(CliError::failed)?;
+        for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
+            Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
         }
     }
     report(&out, &summary::write(&out)?);
@@ -85,39 +85,42 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Fails if any machine saw a submission for which there are no results.
-fn check_complete(folders: &[Store], found: &ResultsById) -> Result<(), CliError> {
+fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliError> {
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
         let Some(ShardRecord { shard, submissions }) = folder.read_json::<ShardRecord>(SHARD)? else {
             continue;
         };
-        for id in submissions.into_iter().filter(|id| !found.contains_key(id)) {
-            let whose = Shard::for_submission(&id, shard.of);
-            missing.entry((whose.number, whose.of)).or_default().insert(id);
+        for id in submissions.into_iter().filter(|id| !results.contains_key(id)) {
+            let shard = Shard::for_submission(&id, shard.total);
+            missing.entry((shard.number, shard.total)).or_default().insert(id);
         }
     }
-    let Some(((number, of), ids)) = missing.iter().next() else { return Ok(()) };
-    let some: Vec<&str> = ids.iter().take(3).map(String::as_str).collect();
-    let more =
-        if ids.len() > some.len() { format!(" and {} more", ids.len() - some.len()) } else { String::new() };
+    let Some(((number, total), ids)) = missing.iter().next() else { return Ok(()) };
+    let examples: Vec<&str> = ids.iter().take(3).map(String::as_str).collect();
+    let more = if ids.len() > examples.len() {
+        format!(" and {} more", ids.len() - examples.len())
+    } else {
+        String::new()
+    };
     Err(CliError::usage(format!(
-        "not graded: {}{more}. Run the machine with --shard {number}/{of} again, and add its folder to this \
+        "not graded: {}{more}. Run the machine with --shard {number}/{total} again, and add its folder to this \
          command",
-        some.join(", ")
+        examples.join(", ")
     )))
 }
 
 /// Fails if two submissions were graded under different conditions or on different parts.
-fn check_conditions(folders: &[Store], found: &ResultsById) -> Result<(), CliError> {
-    let Some((first, home)) = found.values().next() else {
+fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliError> {
+    let Some((first, first_folder)) = results.values().next() else {
         return Err(CliError::usage("these folders contain no grades"));
     };
-    for (student, number) in found.values() {
-        let differs = |what: String| {
+    for (student, number) in results.values() {
+        let differs = |difference: String| {
             CliError::usage(format!(
-                "{} (in {}) and {} (in {}) {what}. Grade them again with the same settings",
+                "{} (in {}) and {} (in {}) {difference}. Grade them again with the same settings",
                 first.id,
-                folders[*home].path.display(),
+                folders[*first_folder].path.display(),
                 student.id,
                 folders[*number].path.display()
             ))
@@ -125,9 +128,9 @@ fn check_conditions(folders: &[Store], found: &ResultsById) -> Result<(), CliErr
         if !student.parts.keys().eq(first.parts.keys()) {
             return Err(differs("were not graded on the same parts".to_owned()));
         }
-        for ((part, one), other) in first.parts.iter().zip(student.parts.values()) {
-            if let Some(what) = difference(&one.terms, &other.terms) {
-                return Err(differs(format!("were graded with different {what} in {part}")));
+        for ((part, left), other) in first.parts.iter().zip(student.parts.values()) {
+            if let Some(description) = difference(&left.conditions, &other.conditions) {
+                return Err(differs(format!("were graded with different {description} in {part}")));
             }
         }
     }
@@ -135,26 +138,26 @@ fn check_conditions(folders: &[Store], found: &ResultsById) -> Result<(), CliErr
 }
 
 /// Returns the first difference between two sets of conditions.
-fn difference(one: &GradingConditions, other: &GradingConditions) -> Option<&'static str> {
-    let all = [
-        (one.kit != other.kit, "kits"),
-        (one.seeds != other.seeds, "seeds"),
-        (one.sandbox != other.sandbox, "sandboxes"),
-        (one.solved != other.solved, "released solutions (--solved)"),
+fn difference(left: &GradingConditions, other: &GradingConditions) -> Option<&'static str> {
+    let differences = [
+        (left.kit != other.kit, "kits"),
+        (left.seeds != other.seeds, "seeds"),
+        (left.sandbox != other.sandbox, "sandboxes"),
+        (left.solved != other.solved, "released solutions (--solved)"),
     ];
-    all.into_iter().find(|(differs, _)| *differs).map(|(_, what)| what)
+    differences.into_iter().find(|(differs, _)| *differs).map(|(_, description)| description)
 }
 
 /// Returns the contents of a file, which must be the same in all folders that contain it.
-fn read_common_file(folders: &[Store], name: &str, what: &str) -> Result<Option<Value>, CliError> {
+fn read_common_file(folders: &[Store], name: &str, description: &str) -> Result<Option<Value>, CliError> {
     let mut common: Option<(Value, &Store)> = None;
     for folder in folders {
         let Some(value) = folder.read_json::<Value>(name)? else { continue };
         match &common {
-            Some((other, home)) if *other != value => {
+            Some((other, first_folder)) if *other != value => {
                 return Err(CliError::usage(format!(
-                    "{} and {} have different {what}. Grade them again with the same settings",
-                    home.path.display(),
+                    "{} and {} have different {description}. Grade them again with the same settings",
+                    first_folder.path.display(),
                     folder.path.display()
                 )));
             }
@@ -167,17 +170,17 @@ fn read_common_file(folders: &[Store], name: &str, what: &str) -> Result<Option<
 /// Returns all members of the class. A student who submitted after one machine started is known only to machines that
 /// started later.
 fn people(folders: &[Store]) -> Result<Vec<Member>, CliError> {
-    let mut all: Vec<Member> = Vec::new();
+    let mut members: Vec<Member> = Vec::new();
     for member in
         folders.iter().map(|folder| folder.read_json::<Vec<Member>>(PEOPLE)).collect::<Result<Vec<_>, _>>()?
     {
         for member in member.into_iter().flatten() {
-            match all.iter_mut().find(|one| one.id == member.id) {
-                Some(one) if one.submission.is_none() => *one = member,
+            match members.iter_mut().find(|existing| existing.id == member.id) {
+                Some(existing) if existing.submission.is_none() => *existing = member,
                 Some(_) => {}
-                None => all.push(member),
+                None => members.push(member),
             }
         }
     }
-    Ok(all)
+    Ok(members)
 }

@@ -32,9 +32,9 @@ struct ShardRecord {
 /// # Errors
 /// Returns an error if no seeds were given or the folder contains different ones.
 pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
-    let own = store.path.join(seeds::FILE);
+    let local_path = store.path.join(seeds::FILE);
     let Some(shared) = &arguments.seeds else {
-        if is_final && arguments.shard.is_some() && !own.is_file() {
+        if is_final && arguments.shard.is_some() && !local_path.is_file() {
             return Err(CliError::usage(
                 "all machines need the same secret seeds. Generate them once with `cargo grade seeds \
                  seeds.json`, and pass this file to each machine with --seeds",
@@ -45,7 +45,7 @@ pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool
     if seeds::import(store, shared)? {
         return Err(CliError::usage(format!(
             "the secret seeds in {} differ from those in {}. Choose a new grades folder with --out",
-            own.display(),
+            local_path.display(),
             shared.display()
         )));
     }
@@ -58,15 +58,15 @@ pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool
 /// See [`import_seeds`].
 pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
     let copy = tempfile::tempdir()
-        .map_err(|why| CliError::failed(format!("cannot create a temporary folder: {why}")))?;
-    let own = store.path.join(seeds::FILE);
-    let to = Store { path: copy.path().to_owned() };
-    if own.is_file() {
-        std::fs::copy(&own, copy.path().join(seeds::FILE))
-            .map_err(|why| CliError::failed(format!("cannot read {}: {why}", own.display())))?;
-        seeds::published(&to)?;
+        .map_err(|error| CliError::failed(format!("cannot create a temporary folder: {error}")))?;
+    let local_path = store.path.join(seeds::FILE);
+    let destination = Store { path: copy.path().to_owned() };
+    if local_path.is_file() {
+        std::fs::copy(&local_path, copy.path().join(seeds::FILE))
+            .map_err(|error| CliError::failed(format!("cannot read {}: {error}", local_path.display())))?;
+        seeds::published(&destination)?;
     }
-    import_seeds(arguments, &to, is_final)
+    import_seeds(arguments, &destination, is_final)
 }
 
 /// Returns the submissions that this machine grades. Without `--shard`, that is all of them.
@@ -76,14 +76,14 @@ pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool)
 pub fn select_submissions(
     arguments: &MachinesArguments,
     store: &Store,
-    mut all: Vec<Submission>,
+    mut class: Vec<Submission>,
 ) -> Result<Vec<Submission>, CliError> {
     if let Some(shard) = arguments.shard {
-        let submissions = all.iter().map(|one| one.id.clone()).collect();
+        let submissions = class.iter().map(|submission| submission.id.clone()).collect();
         store.write_json(&store.path.join(SHARD), &ShardRecord { shard, submissions })?;
-        all.retain(|one| Shard::for_submission(&one.id, shard.of) == shard);
+        class.retain(|submission| Shard::for_submission(&submission.id, shard.total) == shard);
     }
-    Ok(all)
+    Ok(class)
 }
 
 /// Runs `seeds`: generates secret seeds for all machines.
@@ -91,25 +91,25 @@ pub fn select_submissions(
 /// # Errors
 /// Returns an error if the file already exists or cannot be written.
 pub fn seeds(arguments: &SeedsArguments) -> Result<ExitCode, CliError> {
-    let place = &arguments.file;
-    let unwritable =
-        |why: std::io::Error| CliError::usage(format!("cannot write {}: {why}", place.display()));
-    if place.exists() {
+    let path = &arguments.file;
+    let write_error =
+        |error: std::io::Error| CliError::usage(format!("cannot write {}: {error}", path.display()));
+    if path.exists() {
         return Err(CliError::usage(format!(
             "{} already exists, and its seeds may be in use",
-            place.display()
+            path.display()
         )));
     }
-    let folder = tempfile::tempdir().map_err(unwritable)?;
+    let folder = tempfile::tempdir().map_err(write_error)?;
     SeedsByPart::secret(&Kit::discover()?, &Store::create(folder.path())?, arguments.count)?;
-    std::fs::copy(folder.path().join(seeds::FILE), place).map_err(unwritable)?;
+    std::fs::copy(folder.path().join(seeds::FILE), path).map_err(write_error)?;
     say!(
         "Secret seeds written to {0}. Use them with `cargo grade run CLASS --final --seeds {0}`.",
-        shell_quote(place)
+        shell_quote(path)
     );
     Ok(ExitCode::SUCCESS)
 }
 
-fn shell_quote(place: &Path) -> String {
-    scenario::shell_word(&place.to_string_lossy()).to_string()
+fn shell_quote(path: &Path) -> String {
+    scenario::shell_word(&path.to_string_lossy()).to_string()
 }

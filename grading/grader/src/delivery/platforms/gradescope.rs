@@ -50,15 +50,15 @@ struct Case {
 /// Returns the results for this row. Students do not see the `hidden` tests. `seconds` is the grading time, if known.
 pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>) -> Results {
     let mut tests: Vec<Case> = row.student.results().map(|result| case(result, hidden)).collect();
-    let open = row.points("").open;
+    let ungraded = row.points("").ungraded;
     let mut lines = Vec::new();
-    if open > 0.0 {
+    if ungraded > 0.0 {
         lines.push(format!(
             "{} points are still pending because some tests could not be graded; see each test for the reason. Your \
              total is hidden until they are graded. Submit again, or ask your instructor.",
-            format_points(open)
+            format_points(ungraded)
         ));
-        tests.push(incomplete_marker(&format!("{} points are pending.", format_points(open))));
+        tests.push(incomplete_marker(&format!("{} points are pending.", format_points(ungraded))));
     }
     let mut notes: Vec<&String> = row.student.parts.values().flat_map(|part| &part.notes).collect();
     notes.sort();
@@ -73,17 +73,17 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
 }
 
 /// Returns the results to report when nothing could be graded.
-pub(crate) fn error_results(why: &str) -> Results {
-    build_results(NOT_GRADED, None, vec![incomplete_marker(why)])
+pub(crate) fn error_results(reason: &str) -> Results {
+    build_results(NOT_GRADED, None, vec![incomplete_marker(reason)])
 }
 
 /// Creates the instructor-only test that hides the total.
-fn incomplete_marker(why: &str) -> Case {
+fn incomplete_marker(reason: &str) -> Case {
     Case {
         name: "Not fully graded".to_owned(),
         status: Some("failed"),
         output: sanitize(&format!(
-            "{why} Students do not see this test, but it hides their total. Grade the submission again \
+            "{reason} Students do not see this test, but it hides their total. Grade the submission again \
              here, or with `cargo grade run` on a faster machine."
         )),
         visibility: Some("hidden"),

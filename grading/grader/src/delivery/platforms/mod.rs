@@ -38,10 +38,10 @@ pub enum Format {
 pub fn for_student(row: &Row, published: &[String]) -> Row {
     let mut row = row.clone();
     for (part, result) in &mut row.student.parts {
-        if result.terms.seeds.secret && !published.contains(part) {
-            for one in &mut result.results {
-                (one.seed, one.report, one.cause) = (None, None, None);
-                one.reason = one.reason.as_ref().map(|_| UNPUBLISHED_REASON.to_owned());
+        if result.conditions.seeds.secret && !published.contains(part) {
+            for result in &mut result.results {
+                (result.seed, result.report, result.cause) = (None, None, None);
+                result.reason = result.reason.as_ref().map(|_| UNPUBLISHED_REASON.to_owned());
             }
         }
     }
@@ -66,12 +66,12 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
 
 /// Explains late penalties and adjustments to the student. A penalty's size could reveal the results of hidden tests.
 fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
-    let mut shown = row.clone();
-    shown.late.retain(|_, _| hidden.is_empty());
-    shown.policy_remarks().iter().map(|remark| single_line(remark)).collect()
+    let mut visible = row.clone();
+    visible.late.retain(|_, _| hidden.is_empty());
+    visible.policy_remarks().iter().map(|remark| single_line(remark)).collect()
 }
 
 pub(super) fn json(value: &impl serde::Serialize) -> Result<String, CliError> {
-    let text = serde_json::to_string_pretty(value).map_err(|why| CliError::failed(why.to_string()))?;
+    let text = serde_json::to_string_pretty(value).map_err(|error| CliError::failed(error.to_string()))?;
     Ok(format!("{text}\n"))
 }

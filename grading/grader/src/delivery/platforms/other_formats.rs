@@ -17,8 +17,8 @@ fn visible_details(result: &TestResult, hidden: &BTreeSet<String>) -> (String, S
     if hidden.contains(&result.test) {
         return (HIDDEN_TEST_NAME.to_owned(), String::new());
     }
-    let why = result.report.as_ref().or(result.reason.as_ref()).map_or("", String::as_str);
-    (result.test.clone(), truncate(why, MAX_OUTPUT_CHARS))
+    let reason = result.report.as_ref().or(result.reason.as_ref()).map_or("", String::as_str);
+    (result.test.clone(), truncate(reason, MAX_OUTPUT_CHARS))
 }
 
 fn points(result: &TestResult) -> f64 {
@@ -28,8 +28,8 @@ fn points(result: &TestResult) -> f64 {
 /// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and does not use up an
 /// attempt (see PrairieLearn's page on external grading).
 pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
-    let Points { points: all, open, most } = row.points("");
-    if open > 0.0 || most == 0.0 {
+    let Points { points: total, ungraded, max } = row.points("");
+    if ungraded > 0.0 || max == 0.0 {
         let first = row.student.results().find(|result| result.status == Status::NotGraded);
         return prairielearn_ungraded(
             &first.map(|result| visible_details(result, hidden).1).unwrap_or_default(),
@@ -39,19 +39,19 @@ pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
         let (name, output) = visible_details(result, hidden);
         json!({ "name": name, "points": points(result), "max_points": result.worth, "output": output })
     });
-    let score = (all / most).clamp(0.0, 1.0);
-    let mut told = json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
+    let score = (total / max).clamp(0.0, 1.0);
+    let mut output = json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
     if let remarks @ [_, ..] = &[row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat()[..]
     {
-        told["message"] = json!(remarks.join("\n"));
+        output["message"] = json!(remarks.join("\n"));
     }
-    told
+    output
 }
 
 /// Returns `results.json` for a submission that is not fully graded.
-pub(crate) fn prairielearn_ungraded(why: &str) -> Value {
+pub(crate) fn prairielearn_ungraded(reason: &str) -> Value {
     let message = "Some tests could not be graded. Submit again, or ask your instructor.";
-    json!({ "gradable": false, "format_errors": [message], "message": message, "output": sanitize(why) })
+    json!({ "gradable": false, "format_errors": [message], "message": message, "output": sanitize(reason) })
 }
 
 /// Returns the autograder output: text for the student, followed by a final line with each problem's points. Problems
@@ -76,13 +76,13 @@ pub(crate) fn autolab_ungraded<'a>(parts: impl Iterator<Item = &'a String>) -> S
 pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
     let mut out = String::new();
     for result in row.student.results().filter(|result| result.status != Status::Passed) {
-        let (name, why) = visible_details(result, hidden);
+        let (name, reason) = visible_details(result, hidden);
         let word = if result.status == Status::Failed { "failed" } else { "not graded" };
         out.push_str(&format!("{name}: {word}\n"));
-        why.lines().for_each(|line| out.push_str(&format!("  {line}\n")));
+        reason.lines().for_each(|line| out.push_str(&format!("  {line}\n")));
     }
     let remarks = [row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat();
-    remarks.iter().for_each(|sentence| out.push_str(&format!("{sentence}\n")));
+    remarks.iter().for_each(|message| out.push_str(&format!("{message}\n")));
     out
 }
 
@@ -92,21 +92,21 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
     let mut parts: BTreeMap<&String, Points> =
         row.student.parts.keys().map(|part| (part, row.points(part))).collect();
     for scope in labs([&row.student]).into_iter().chain([""]) {
-        let mut own: Vec<&mut Points> = parts
+        let mut scoped_parts: Vec<&mut Points> = parts
             .iter_mut()
             .rev()
             .filter(|(part, _)| part.starts_with(scope))
             .map(|(_, points)| points)
             .collect();
-        let mut rest = row.points(scope).points - own.iter().map(|part| part.points).sum::<f64>();
-        own.sort_by_key(|part| part.open > 0.0);
-        for part in &mut own {
-            let share = rest.clamp(-part.points.max(0.0), (part.most - part.points).max(0.0));
+        let mut rest = row.points(scope).points - scoped_parts.iter().map(|part| part.points).sum::<f64>();
+        scoped_parts.sort_by_key(|part| part.ungraded > 0.0);
+        for part in &mut scoped_parts {
+            let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
             (part.points, rest) = (part.points + share, rest - share);
         }
-        own.into_iter().take(1).for_each(|part| part.points += rest);
+        scoped_parts.into_iter().take(1).for_each(|part| part.points += rest);
     }
-    let graded = parts.into_iter().filter(|(_, part)| part.open == 0.0);
+    let graded = parts.into_iter().filter(|(_, part)| part.ungraded == 0.0);
     graded.map(|(name, part)| (name, (part.points * 100.0).round() / 100.0)).collect()
 }
 
@@ -117,8 +117,8 @@ pub(super) fn classroom50(
     hidden: &BTreeSet<String>,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Value, CliError> {
-    let all = fully_graded_total(row)?;
-    let whole = |points: f64| {
+    let total = fully_graded_total(row)?;
+    let whole_points = |points: f64| {
         let is_whole = points.fract() == 0.0 && points >= 0.0;
         is_whole.then_some(points as u64).ok_or_else(|| {
             CliError::usage(format!(
@@ -133,56 +133,57 @@ pub(super) fn classroom50(
         tests.push(json!({
             "test-name": visible_details(result, hidden).0,
             "passed": result.status == Status::Passed,
-            "score": whole(points(result))?,
-            "max-score": whole(result.worth)?,
+            "score": whole_points(points(result))?,
+            "max-score": whole_points(result.worth)?,
         }));
     }
     // Ceilings, penalties and adjustments can produce fractions that are not in the rubric.
-    let score = all.points.floor().max(0.0);
-    if score != all.points {
+    let score = total.points.floor().max(0.0);
+    if score != total.points {
         note!(
             "Classroom 50 accepts only whole points from zero up, so {} is written as {score}",
-            format_points(all.points)
+            format_points(total.points)
         );
     }
-    let of = |name: &str| variable(name).unwrap_or_default();
+    let value_of = |name: &str| variable(name).unwrap_or_default();
     Ok(json!({
         "schema": "classroom50/result/v1",
-        "classroom": of("CLASSROOM"),
-        "assignment": of("ASSIGNMENT"),
-        "assignment_type": of("ASSIGNMENT_TYPE"),
-        "owner": of("OWNER"),
-        "submission": of("SUBMISSION_TAG"),
-        "commit": of("COMMIT_URL"),
-        "release": of("RELEASE_URL"),
-        "review": of("REVIEW_URL"),
+        "classroom": value_of("CLASSROOM"),
+        "assignment": value_of("ASSIGNMENT"),
+        "assignment_type": value_of("ASSIGNMENT_TYPE"),
+        "owner": value_of("OWNER"),
+        "submission": value_of("SUBMISSION_TAG"),
+        "commit": value_of("COMMIT_URL"),
+        "release": value_of("RELEASE_URL"),
+        "review": value_of("REVIEW_URL"),
         "datetime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        "score": whole(score)?,
-        "max-score": whole(all.most)?,
+        "score": whole_points(score)?,
+        "max-score": whole_points(total.max)?,
         "tests": tests,
     }))
 }
 
 /// Returns the line that CodeGrade reads from file descriptor 3 of a Custom Test.
 pub(super) fn codegrade(row: &Row) -> Result<String, CliError> {
-    let all = fully_graded_total(row)?;
-    let points = format!("{}/{}", format_points(all.points.max(0.0)), format_points(all.most));
+    let total = fully_graded_total(row)?;
+    let points = format!("{}/{}", format_points(total.points.max(0.0)), format_points(total.max));
     Ok(format!("{}\n", json!({ "tag": "points", "points": points })))
 }
 
 /// Returns the total, if every test is graded.
 fn fully_graded_total(row: &Row) -> Result<Points, CliError> {
-    let all = row.points("");
-    let Some(open) = row.student.results().find(|one| one.status == Status::NotGraded && one.worth > 0.0)
+    let total = row.points("");
+    let Some(ungraded) =
+        row.student.results().find(|result| result.status == Status::NotGraded && result.worth > 0.0)
     else {
-        return Ok(all);
+        return Ok(total);
     };
     Err(CliError::failed(format!(
         "{} for {} could not be graded, and this platform would count it as failed, so nothing was written: {} \
          Regrade it with `cargo grade rerun {}`",
-        open.test,
+        ungraded.test,
         row.member.id,
-        sanitize(open.reason.as_deref().unwrap_or_default()),
+        sanitize(ungraded.reason.as_deref().unwrap_or_default()),
         row.member.id
     )))
 }

@@ -16,9 +16,9 @@ pub(super) const DENIED_EXIT_CODE: i32 = 7;
 
 /// Attempts the operation named by the arguments: a keyword followed by its parameters.
 pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
-    let arguments: Vec<String> = arguments.map(|one| one.to_string_lossy().into_owned()).collect();
+    let arguments: Vec<String> = arguments.map(|argument| argument.to_string_lossy().into_owned()).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let done = match words[..] {
+    let result = match words[..] {
         ["nothing"] => Ok(()),
         ["read", path] => std::fs::read(path).map(drop),
         ["write", path] => std::fs::write(path, "written"),
@@ -49,11 +49,11 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         }
         _ => Err(std::io::Error::other("unknown attempt")),
     };
-    match done {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
+        Err(error) => {
             // The other end of the pipe may be closed.
-            let _ = writeln!(std::io::stderr(), "{why}");
+            let _ = writeln!(std::io::stderr(), "{error}");
             ExitCode::from(u8::try_from(DENIED_EXIT_CODE).unwrap_or(u8::MAX))
         }
     }

@@ -30,10 +30,10 @@ pub struct Finding {
 
 /// An attempt, with its limits and the expected outcome.
 struct Attempt<'a> {
-    what: &'static str,
+    description: &'static str,
     arguments: Vec<String>,
     limits: Limits,
-    holds: &'a dyn Fn(Outcome) -> bool,
+    is_expected: &'a dyn Fn(Outcome) -> bool,
 }
 
 /// Runs the command.
@@ -43,13 +43,13 @@ pub fn main() -> ExitCode {
         println!("{level}");
         let findings = Sandbox::at(level).and_then(|sandbox| examine(&sandbox));
         match &findings {
-            Err(why) => println!("  missing  {why}"),
-            Ok(findings) => findings.iter().for_each(|one| match one.works {
-                true => println!("  ok       {}", one.description),
-                false => println!("  FAILS    {}: {}", one.description, one.observed),
+            Err(error) => println!("  missing  {error}"),
+            Ok(findings) => findings.iter().for_each(|finding| match finding.works {
+                true => println!("  ok       {}", finding.description),
+                false => println!("  FAILS    {}: {}", finding.description, finding.observed),
             }),
         }
-        if findings.is_ok_and(|findings| findings.iter().all(|one| one.works)) {
+        if findings.is_ok_and(|findings| findings.iter().all(|finding| finding.works)) {
             best = best.or(Some(level));
         }
     }
@@ -74,10 +74,12 @@ pub fn main() -> ExitCode {
 /// # Errors
 /// Returns an error that says what is missing and how to fix it.
 pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
-    let (ended, said) = run_in_sandbox(sandbox, &["nothing".to_owned()], &[], Limits::RUN)?;
+    let (outcome, stderr) = run_in_sandbox(sandbox, &["nothing".to_owned()], &[], Limits::RUN)?;
     let advice = match sandbox.level {
         Level::Full
-            if said.contains("namespace") || said.contains("ermission") || said.contains("not permitted") =>
+            if stderr.contains("namespace")
+                || stderr.contains("ermission")
+                || stderr.contains("not permitted") =>
         {
             ". Most containers forbid namespaces. Docker allows them with --cap-add SYS_ADMIN \
              --security-opt apparmor=unconfined. On Ubuntu, users other than root need the setting \
@@ -85,12 +87,12 @@ pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
         }
         _ => "",
     };
-    match ended {
+    match outcome {
         Outcome::Code(0) => Ok(()),
-        ended => Err(format!(
-            "the `{}` sandbox does not work on this machine ({ended}): {}{advice}",
+        outcome => Err(format!(
+            "the `{}` sandbox does not work on this machine ({outcome}): {}{advice}",
             sandbox.level,
-            said.trim()
+            stderr.trim()
         )),
     }
 }
@@ -100,75 +102,93 @@ pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
 /// # Errors
 /// Returns an error if the checks cannot be run.
 pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
-    let told = |why: std::io::Error| format!("cannot prepare the sandbox tests: {why}");
-    let folder = tempfile::tempdir().map_err(told)?;
-    let place = |name: &str| folder.path().join(name);
-    let outside = place("outside");
-    let own = place("own");
+    let setup_error = |error: std::io::Error| format!("cannot prepare the sandbox tests: {error}");
+    let folder = tempfile::tempdir().map_err(setup_error)?;
+    let path_of = |name: &str| folder.path().join(name);
+    let outside = path_of("outside");
+    let writable = path_of("own");
     // Make sure that no attempt fails merely because of file permissions.
-    for folder in [folder.path(), &outside, &own] {
-        fs::create_dir_all(folder).map_err(told)?;
-        fs::set_permissions(folder, fs::Permissions::from_mode(0o777)).map_err(told)?;
+    for folder in [folder.path(), &outside, &writable] {
+        fs::create_dir_all(folder).map_err(setup_error)?;
+        fs::set_permissions(folder, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
     }
     let secret = outside.join("secret");
-    fs::write(&secret, "the hidden tests").map_err(told)?;
-    let internet = TcpListener::bind("127.0.0.1:0").map_err(told)?;
-    let port = internet.local_addr().map_err(told)?.port().to_string();
+    fs::write(&secret, "the hidden tests").map_err(setup_error)?;
+    let internet = TcpListener::bind("127.0.0.1:0").map_err(setup_error)?;
+    let port = internet.local_addr().map_err(setup_error)?.port().to_string();
     let socket = outside.join("socket");
-    let _local = UnixListener::bind(&socket).map_err(told)?;
-    fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(told)?;
+    let _local = UnixListener::bind(&socket).map_err(setup_error)?;
+    fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
 
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let limits = Limits::RUN;
-    let refused = |ended| matches!(ended, Outcome::Code(attempt::DENIED_EXIT_CODE));
-    let no_more = |ended| !matches!(ended, Outcome::Code(0) | Outcome::NotStarted);
-    let attempt = |what, arguments: &[&str], limits, holds| Attempt {
-        what,
-        arguments: arguments.iter().map(|&one| one.to_owned()).collect(),
+    let is_denied = |outcome| matches!(outcome, Outcome::Code(attempt::DENIED_EXIT_CODE));
+    let is_stopped = |outcome| !matches!(outcome, Outcome::Code(0) | Outcome::NotStarted);
+    let attempt = |description, arguments: &[&str], limits, is_expected| Attempt {
+        description,
+        arguments: arguments.iter().map(|&argument| argument.to_owned()).collect(),
         limits,
-        holds,
+        is_expected,
     };
-    let few = Limits { processes: 16, ..limits };
-    let small = Limits { memory: 256 << 20, ..limits };
-    let short = Limits { time: Duration::from_millis(300), ..limits };
-    let quiet = Limits { output: 1 << 20, ..limits };
-    let late = own.join("late");
-    let ended_too = |_| {
+    let process_limit = Limits { processes: 16, ..limits };
+    let memory_limit = Limits { memory: 256 << 20, ..limits };
+    let time_limit = Limits { time: Duration::from_millis(300), ..limits };
+    let output_limit = Limits { output: 1 << 20, ..limits };
+    let late = writable.join("late");
+    let was_killed = |_| {
         std::thread::sleep(Duration::from_millis(800));
         !late.exists()
     };
-    let own_file = text(&own.join("file"));
+    let own_file = text(&writable.join("file"));
     let new_file = text(&outside.join("new"));
     let [secret, socket] = [secret, socket].map(|path| text(&path));
     let pid = std::process::id().to_string();
-    let succeeded = |ended| ended == Outcome::Code(0);
-    let tries = [
+    let succeeded = |outcome| outcome == Outcome::Code(0);
+    let attempts = [
         attempt("a program can write to its own folder", &["write", &own_file], limits, &succeeded),
-        attempt("a program cannot read files outside its folder", &["read", &secret], limits, &refused),
-        attempt("a program cannot write files outside its folder", &["write", &new_file], limits, &refused),
-        attempt("a program cannot connect to servers on this machine", &["connect", &port], limits, &refused),
+        attempt("a program cannot read files outside its folder", &["read", &secret], limits, &is_denied),
+        attempt("a program cannot write files outside its folder", &["write", &new_file], limits, &is_denied),
+        attempt(
+            "a program cannot connect to servers on this machine",
+            &["connect", &port],
+            limits,
+            &is_denied,
+        ),
         attempt(
             "a program cannot connect to sockets outside its folder",
             &["knock", &socket],
             limits,
-            &refused,
+            &is_denied,
         ),
-        attempt("a program cannot send signals to other processes", &["signal", &pid], limits, &refused),
-        attempt("the process limit is enforced", &["processes", "40"], few, &refused),
-        attempt("the memory limit is enforced", &["memory", &(1u64 << 30).to_string()], small, &no_more),
-        attempt("the time limit is enforced", &["wait", "5000"], short, &|ended| {
-            ended == Outcome::Exceeded(LimitKind::Time)
+        attempt("a program cannot send signals to other processes", &["signal", &pid], limits, &is_denied),
+        attempt("the process limit is enforced", &["processes", "40"], process_limit, &is_denied),
+        attempt(
+            "the memory limit is enforced",
+            &["memory", &(1u64 << 30).to_string()],
+            memory_limit,
+            &is_stopped,
+        ),
+        attempt("the time limit is enforced", &["wait", "5000"], time_limit, &|outcome| {
+            outcome == Outcome::Exceeded(LimitKind::Time)
         }),
-        attempt("the output limit is enforced", &["print", &(8u64 << 20).to_string()], quiet, &|ended| {
-            ended == Outcome::Exceeded(LimitKind::Output)
-        }),
-        attempt("background processes are killed", &["leave", "400", &text(&late)], limits, &ended_too),
+        attempt(
+            "the output limit is enforced",
+            &["print", &(8u64 << 20).to_string()],
+            output_limit,
+            &|outcome| outcome == Outcome::Exceeded(LimitKind::Output),
+        ),
+        attempt("background processes are killed", &["leave", "400", &text(&late)], limits, &was_killed),
     ];
     let mut findings = Vec::new();
-    for one in tries {
-        let (ended, said) = run_in_sandbox(sandbox, &one.arguments, std::slice::from_ref(&own), one.limits)?;
-        let happened = format!("{ended}. {}", said.trim());
-        findings.push(Finding { description: one.what, works: (one.holds)(ended), observed: happened });
+    for attempt in attempts {
+        let (outcome, stderr) =
+            run_in_sandbox(sandbox, &attempt.arguments, std::slice::from_ref(&writable), attempt.limits)?;
+        let observed = format!("{outcome}. {}", stderr.trim());
+        findings.push(Finding {
+            description: attempt.description,
+            works: (attempt.is_expected)(outcome),
+            observed,
+        });
     }
     Ok(findings)
 }
@@ -177,18 +197,18 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
 fn run_in_sandbox(
     sandbox: &Sandbox,
     arguments: &[String],
-    own: &[PathBuf],
+    writable: &[PathBuf],
     limits: Limits,
 ) -> Result<(Outcome, String), String> {
-    let work = Job {
+    let job = Job {
         program: &sandbox.helper,
-        directory: own.first().map_or(Path::new("/"), PathBuf::as_path),
+        directory: writable.first().map_or(Path::new("/"), PathBuf::as_path),
         readable: &[],
-        writable: own,
+        writable,
         limits,
         purpose: Purpose::Run,
     };
-    let output = sandbox.command(&work).args([inside::COMMAND, inside::TRY]).args(arguments).output();
-    let output = output.map_err(|why| format!("cannot start {}: {why}", sandbox.helper.display()))?;
+    let output = sandbox.command(&job).args([inside::COMMAND, inside::TRY]).args(arguments).output();
+    let output = output.map_err(|error| format!("cannot start {}: {error}", sandbox.helper.display()))?;
     Ok((Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned()))
 }

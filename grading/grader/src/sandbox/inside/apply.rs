@@ -32,12 +32,12 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> Result<ExitCode, Strin
     if let Some(root) = &plan.root {
         std::os::unix::fs::chroot(root)
             .and_then(|()| std::env::set_current_dir("/"))
-            .map_err(|why| format!("cannot change the root directory to {}: {why}", root.display()))?;
+            .map_err(|error| format!("cannot change the root directory to {}: {error}", root.display()))?;
     }
     std::env::set_current_dir(&plan.directory)
-        .map_err(|why| format!("cannot enter {}: {why}", plan.directory.display()))?;
+        .map_err(|error| format!("cannot enter {}: {error}", plan.directory.display()))?;
     let file = std::fs::metadata(&program[0])
-        .map_err(|why| format!("cannot find {}: {why}", program[0].display()))?;
+        .map_err(|error| format!("cannot find {}: {error}", program[0].display()))?;
     if !file.is_file() || file.mode() & 0o111 == 0 {
         return Err(format!("{} is not an executable file", program[0].display()));
     }
@@ -61,14 +61,14 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> Result<ExitCode, Strin
     output
         .write_all(STARTED_MARKER)
         .and_then(|()| output.flush())
-        .map_err(|why| format!("cannot write to the output: {why}"))?;
-    let why = command.exec();
-    Err(format!("cannot start {}: {why}", program[0].display()))
+        .map_err(|error| format!("cannot write to the output: {error}"))?;
+    let error = command.exec();
+    Err(format!("cannot start {}: {error}", program[0].display()))
 }
 
 fn set_rlimits(plan: &Plan) -> Result<(), String> {
     let limits = &plan.limits;
-    let wanted = [
+    let rlimits = [
         (Resource::RLIMIT_CORE, 0),
         // Limits writable memory rather than address space, because allocators reserve far more than they use.
         (Resource::RLIMIT_DATA, limits.memory),
@@ -76,11 +76,12 @@ fn set_rlimits(plan: &Plan) -> Result<(), String> {
         (Resource::RLIMIT_NOFILE, limits.open_files),
         (Resource::RLIMIT_NPROC, limits.processes + plan.existing_tasks),
     ];
-    for (resource, most) in wanted {
-        let (_, hard) = nix::sys::resource::getrlimit(resource)
-            .map_err(|why| format!("cannot read the limit {resource:?}: {why}"))?;
-        let most = most.min(hard);
-        setrlimit(resource, most, most).map_err(|why| format!("cannot set the limit {resource:?}: {why}"))?;
+    for (resource, limit) in rlimits {
+        let (_, hard_limit) = nix::sys::resource::getrlimit(resource)
+            .map_err(|error| format!("cannot read the limit {resource:?}: {error}"))?;
+        let limit = limit.min(hard_limit);
+        setrlimit(resource, limit, limit)
+            .map_err(|error| format!("cannot set the limit {resource:?}: {error}"))?;
     }
     Ok(())
 }
@@ -88,13 +89,13 @@ fn set_rlimits(plan: &Plan) -> Result<(), String> {
 /// Drops all capabilities. Root without capabilities is an ordinary user who owns root's files.
 fn drop_capabilities() -> Result<(), String> {
     // If the process has no capabilities, even the call to drop them may be forbidden.
-    if caps::read(None, CapSet::Permitted).is_ok_and(|rights| rights.is_empty()) {
+    if caps::read(None, CapSet::Permitted).is_ok_and(|capabilities| capabilities.is_empty()) {
         return Ok(());
     }
     // Emptying the permitted set also empties the ambient set, which gVisor does not have.
     let sets = [CapSet::Bounding, CapSet::Inheritable, CapSet::Effective, CapSet::Permitted];
     for set in sets {
-        caps::clear(None, set).map_err(|why| format!("cannot drop root privileges: {why}"))?;
+        caps::clear(None, set).map_err(|error| format!("cannot drop root privileges: {error}"))?;
     }
     Ok(())
 }
@@ -106,7 +107,7 @@ fn restrict_files(plan: &Plan, program: &Path) -> Result<(), String> {
     let system = LIBRARIES.iter().chain(tools).map(PathBuf::from);
     let readable = system.chain(plan.readable.iter().cloned()).chain([program.to_owned()]);
     // With namespaces these are the sandbox's private /tmp and a /proc that shows no other processes.
-    let own = if plan.level == Level::Full { &["/tmp"][..] } else { &[] };
+    let writable = if plan.level == Level::Full { &["/tmp"][..] } else { &[] };
     let proc = if plan.level == Level::Full { &["/proc"][..] } else { &[] };
     let rules = || {
         Ruleset::default()
@@ -118,11 +119,11 @@ fn restrict_files(plan: &Plan, program: &Path) -> Result<(), String> {
             .add_rules(path_beneath_rules(readable, read))?
             .add_rules(path_beneath_rules(proc, AccessFs::ReadFile | AccessFs::ReadDir))?
             .add_rules(path_beneath_rules(DEVICES, AccessFs::ReadFile | AccessFs::WriteFile))?
-            .add_rules(path_beneath_rules(own, AccessFs::from_all(abi)))?
+            .add_rules(path_beneath_rules(writable, AccessFs::from_all(abi)))?
             .add_rules(path_beneath_rules(&plan.writable, AccessFs::from_all(abi)))?
             .restrict_self()
     };
-    let status = rules().map_err(|why| format!("cannot set up Landlock: {why}"))?;
+    let status = rules().map_err(|error| format!("cannot set up Landlock: {error}"))?;
     // With namespaces, Landlock is an optional second layer.
     if status.ruleset == RulesetStatus::NotEnforced && plan.level == Level::Contained {
         return Err(

@@ -12,8 +12,9 @@ use std::process::Command;
 
 /// Finds the bubblewrap executable. `PATH` is not used, because it is part of the sandboxed program's environment.
 pub(super) fn find() -> Result<PathBuf, String> {
-    let places = ["/usr/bin/bwrap", "/usr/local/bin/bwrap", "/bin/bwrap", "/run/current-system/sw/bin/bwrap"];
-    places.iter().map(PathBuf::from).find(|path| path.is_file()).ok_or_else(|| {
+    let candidates =
+        ["/usr/bin/bwrap", "/usr/local/bin/bwrap", "/bin/bwrap", "/run/current-system/sw/bin/bwrap"];
+    candidates.iter().map(PathBuf::from).find(|path| path.is_file()).ok_or_else(|| {
         "bubblewrap is not installed. Install it (Debian, Ubuntu: apt-get install bubblewrap)".to_owned()
     })
 }
@@ -48,7 +49,7 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, Stri
     command.args(["--tmpfs", "/tmp"]);
     let tools = if plan.purpose == Purpose::Build { TOOLS } else { &[] };
     // Bubblewrap would otherwise create the parent folders with restrictive permissions.
-    let above = |path: &Path| {
+    let parent_arguments = |path: &Path| {
         let folders: Vec<&Path> =
             path.ancestors().skip(1).filter(|folder| folder.parent().is_some()).collect();
         folders
@@ -59,10 +60,10 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, Stri
             .concat()
     };
     for device in DEVICES {
-        command.args(above(device.as_ref())).args(["--dev-bind", device, device]);
+        command.args(parent_arguments(device.as_ref())).args(["--dev-bind", device, device]);
     }
     for path in LIBRARIES.iter().chain(tools).map(Path::new).filter(|path| path.exists()) {
-        command.args(above(path));
+        command.args(parent_arguments(path));
         match path.read_link() {
             // On most machines `/lib` is a link to `/usr/lib`.
             Ok(target) => command.arg("--symlink").arg(target).arg(path),
@@ -71,13 +72,13 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, Stri
     }
     let program = PathBuf::from(&program[0]);
     let readable = [&program, &plan.helper].into_iter().chain(&plan.readable).map(|path| (path, "--ro-bind"));
-    let mut places: Vec<(&PathBuf, &str)> =
+    let mut mounts: Vec<(&PathBuf, &str)> =
         readable.chain(plan.writable.iter().map(|path| (path, "--bind"))).collect();
     // Parents are mounted before their contents, which may have different permissions.
-    places.sort_by_key(|(path, _)| path.components().count());
-    for (path, how) in places {
-        command.args(above(path));
-        command.arg(how).arg(path).arg(path);
+    mounts.sort_by_key(|(path, _)| path.components().count());
+    for (path, option) in mounts {
+        command.args(parent_arguments(path));
+        command.arg(option).arg(path).arg(path);
     }
     command.args(["--remount-ro", "/", "--chdir", "/", "--"]);
     Ok(command)

@@ -28,27 +28,27 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
             fs::set_permissions(folder.path(), Permissions::from_mode(0o755))?;
             (folder.path().to_owned(), Some(folder))
         }
-        [own] => (own.clone(), None),
+        [writable] => (writable.clone(), None),
         _ => return Err(io::Error::other("this level supports only one writable folder")),
     };
     let mut copied = libraries(&plan.helper)?;
     copied.extend(plan.readable.iter().cloned().chain([program.to_owned()]));
     copied.retain(|path| !path.starts_with(&root) && path.exists());
-    let inside = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
+    let under_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
     // An earlier program may have left links in the folder, which root must not write through.
-    let all = copied.iter().chain(&plan.writable).map(PathBuf::as_path).chain([NULL.as_ref()]);
-    for top in all.filter_map(|path| path.iter().nth(1)) {
+    let paths = copied.iter().chain(&plan.writable).map(PathBuf::as_path).chain([NULL.as_ref()]);
+    for top in paths.filter_map(|path| path.iter().nth(1)) {
         remove(&root.join(top))?;
     }
     for path in &copied {
-        copy(path, &inside(path))?;
+        copy(path, &under_root(path))?;
     }
-    create_parents(&inside(NULL.as_ref()))?;
-    fs::File::create(inside(NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
+    create_parents(&under_root(NULL.as_ref()))?;
+    fs::File::create(under_root(NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
     if temporary.is_none() {
-        create_parents(&inside(&root))?;
+        create_parents(&under_root(&root))?;
         // gVisor cannot create files through a link to plain `/`.
-        symlink("/.", inside(&root))?;
+        symlink("/.", under_root(&root))?;
     }
     plan.root = Some(root);
     Ok(temporary)
@@ -64,10 +64,10 @@ pub(super) fn remove_temporary(root: &Path) {
 
 /// Returns the dynamic loader and the libraries. The loader is asked about the grader, never about a student's program.
 fn libraries(helper: &Path) -> io::Result<Vec<PathBuf>> {
-    let listed = Command::new(helper).env_clear().env("LD_TRACE_LOADED_OBJECTS", "1").output()?.stdout;
-    let listed = String::from_utf8_lossy(&listed);
+    let output = Command::new(helper).env_clear().env("LD_TRACE_LOADED_OBJECTS", "1").output()?.stdout;
+    let output = String::from_utf8_lossy(&output);
     let mut paths: Vec<PathBuf> =
-        listed.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect();
+        output.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect();
     if let Some(libc) = paths.iter().find(|path| path.ends_with("libc.so.6")).cloned() {
         paths.extend(OPTIONAL_LIBRARIES.map(|name| libc.with_file_name(name)));
     }
@@ -76,24 +76,24 @@ fn libraries(helper: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn remove(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
-        Ok(facts) if facts.is_dir() => fs::remove_dir_all(path),
+        Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),
         Err(_) => Ok(()),
     }
 }
 
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    if to.is_file() {
+fn copy(from: &Path, destination: &Path) -> io::Result<()> {
+    if destination.is_file() {
         return Ok(());
     }
-    create_parents(to)?;
+    create_parents(destination)?;
     if !from.is_dir() {
-        return fs::copy(from, to).map(drop);
+        return fs::copy(from, destination).map(drop);
     }
-    create_folder(to)?;
+    create_folder(destination)?;
     fs::read_dir(from)?.try_for_each(|entry| {
         let name = entry?.file_name();
-        copy(&from.join(&name), &to.join(&name))
+        copy(&from.join(&name), &destination.join(&name))
     })
 }
 

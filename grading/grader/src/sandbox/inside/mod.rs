@@ -34,8 +34,8 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
     if arguments.next()? != COMMAND {
         return None;
     }
-    let what = arguments.next().unwrap_or_default();
-    let done = match what.to_str() {
+    let subcommand = arguments.next().unwrap_or_default();
+    let result = match subcommand.to_str() {
         Some(GUARD) => watch::guard(arguments.next()),
         Some(TRY) => return Some(super::doctor::attempt(arguments)),
         Some(part @ (WATCH | APPLY)) => {
@@ -44,18 +44,18 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
             match (plan, program.is_empty()) {
                 (Ok(plan), false) if part == WATCH => watch::watch(plan, &program),
                 (Ok(plan), false) => apply::apply(&plan, &program),
-                (Err(why), _) => Err(why),
+                (Err(error), _) => Err(error),
                 (Ok(_), true) => Err("no program was given".to_owned()),
             }
         }
         _ => Err("`grade inside` is internal to the sandbox. Use `cargo grade run`".to_owned()),
     };
-    Some(done.unwrap_or_else(|why| {
-        eprintln!("the sandbox cannot start a program: {why}");
+    Some(result.unwrap_or_else(|error| {
+        eprintln!("the sandbox cannot start a program: {error}");
         exit_code(super::Outcome::NotStarted)
     }))
 }
 
-fn exit_code(ended: super::Outcome) -> ExitCode {
-    ExitCode::from(u8::try_from(ended.to_code()).unwrap_or(u8::MAX))
+fn exit_code(outcome: super::Outcome) -> ExitCode {
+    ExitCode::from(u8::try_from(outcome.to_code()).unwrap_or(u8::MAX))
 }

@@ -19,7 +19,7 @@ struct Process {
 }
 
 /// Lists all processes. Processes that exit in the meantime are skipped.
-fn all() -> Vec<Process> {
+fn list_processes() -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let process = |entry: fs::DirEntry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
@@ -27,7 +27,7 @@ fn all() -> Vec<Process> {
         let text = fs::read_to_string(entry.path().join("stat")).ok()?;
         // The name in parentheses may contain any character. The state and the numbers follow it.
         let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-        let number = |place: usize| fields.get(place)?.parse::<i32>().ok();
+        let number = |index: usize| fields.get(index)?.parse::<i32>().ok();
         Some(Process {
             id,
             parent: number(1)?,
@@ -50,10 +50,10 @@ fn current_uid() -> Option<u32> {
 
 /// Returns a user ID with no running processes. Concurrent watchers start their search at different IDs.
 pub(super) fn unused_uid() -> u32 {
-    let taken: BTreeSet<u32> = all().iter().map(|process| process.user).collect();
+    let used_uids: BTreeSet<u32> = list_processes().iter().map(|process| process.user).collect();
     let first = std::process::id() % (SPARE_UIDS.end - SPARE_UIDS.start);
-    let mut from_first = SPARE_UIDS.cycle().skip(first as usize).take(SPARE_UIDS.len());
-    from_first.find(|user| !taken.contains(user)).unwrap_or(SPARE_UIDS.start)
+    let mut candidates = SPARE_UIDS.cycle().skip(first as usize).take(SPARE_UIDS.len());
+    candidates.find(|user| !used_uids.contains(user)).unwrap_or(SPARE_UIDS.start)
 }
 
 /// Returns whether the kernel counts processes per user namespace, as Linux has done since 5.14.
@@ -66,18 +66,23 @@ pub(super) fn counts_by_namespace() -> bool {
 /// Returns the number of processes and threads owned by the current user.
 pub(super) fn current_user_thread_count() -> u64 {
     let user = current_uid();
-    all().iter().filter(|process| Some(process.user) == user).map(|process| process.threads).sum()
+    list_processes().iter().filter(|process| Some(process.user) == user).map(|process| process.threads).sum()
 }
 
 /// Returns the memory in bytes used by a process group and all its descendants.
 pub(super) fn group_memory(group: i32) -> u64 {
-    let all = all();
-    let mut members: BTreeSet<i32> = all.iter().filter(|one| one.group == group).map(|one| one.id).collect();
+    let processes = list_processes();
+    let mut members: BTreeSet<i32> =
+        processes.iter().filter(|process| process.group == group).map(|process| process.id).collect();
     // Bubblewrap's processes are in separate process groups.
     loop {
         let before = members.len();
         members.extend(
-            all.iter().filter(|one| members.contains(&one.parent)).map(|one| one.id).collect::<Vec<_>>(),
+            processes
+                .iter()
+                .filter(|process| members.contains(&process.parent))
+                .map(|process| process.id)
+                .collect::<Vec<_>>(),
         );
         if members.len() == before {
             break;
@@ -98,11 +103,11 @@ fn process_memory(process: i32) -> u64 {
 /// Returns the disk space used by these folders. Even an empty file takes a directory entry.
 pub(super) fn disk_usage(folders: &[PathBuf]) -> u64 {
     fn size(path: &Path) -> u64 {
-        let Ok(facts) = path.symlink_metadata() else { return 0 };
-        let inside = facts.is_dir().then(|| fs::read_dir(path)).and_then(Result::ok);
+        let Ok(metadata) = path.symlink_metadata() else { return 0 };
+        let children = metadata.is_dir().then(|| fs::read_dir(path)).and_then(Result::ok);
         FILE_OVERHEAD_BYTES
-            + facts.blocks() * 512
-            + inside.into_iter().flatten().flatten().map(|entry| size(&entry.path())).sum::<u64>()
+            + metadata.blocks() * 512
+            + children.into_iter().flatten().flatten().map(|entry| size(&entry.path())).sum::<u64>()
     }
     folders.iter().map(|folder| size(folder)).sum()
 }

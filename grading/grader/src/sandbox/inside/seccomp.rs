@@ -5,7 +5,7 @@
 //! calls.
 
 use seccompiler::{
-    SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Is, SeccompCondition, SeccompFilter,
+    SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Operator, SeccompCondition, SeccompFilter,
     SeccompRule, apply_filter, sock_filter,
 };
 use std::collections::BTreeMap;
@@ -85,26 +85,26 @@ const FORBIDDEN: &[libc::c_long] = &[
 const SOCKET_TYPE_MASK: u64 = 0xf;
 
 /// Calls that are forbidden for certain arguments: the call, the argument's index, and the condition.
-fn conditional_rules() -> Vec<(libc::c_long, u8, Is, u64)> {
+fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
     let number = |value: i32| u64::from(value.unsigned_abs());
     let mut calls = vec![
         // Only connected Unix stream sockets are allowed. A datagram socket could send to any receiver.
-        (libc::SYS_socket, 0, Is::Ne, number(libc::AF_UNIX)),
-        (libc::SYS_socket, 1, Is::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
-        (libc::SYS_socketpair, 1, Is::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
+        (libc::SYS_socket, 0, Operator::Ne, number(libc::AF_UNIX)),
+        (libc::SYS_socket, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
+        (libc::SYS_socketpair, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
         // The watcher's guard process blocks every signal except the two that cannot be blocked.
-        (libc::SYS_tgkill, 2, Is::Eq, number(libc::SIGKILL)),
-        (libc::SYS_tgkill, 2, Is::Eq, number(libc::SIGSTOP)),
+        (libc::SYS_tgkill, 2, Operator::Eq, number(libc::SIGKILL)),
+        (libc::SYS_tgkill, 2, Operator::Eq, number(libc::SIGSTOP)),
         // Signal-driven I/O, which would let a program make the kernel signal an arbitrary process.
-        (libc::SYS_fcntl, 1, Is::Eq, number(libc::F_SETOWN)),
-        (libc::SYS_fcntl, 1, Is::Eq, F_SETOWN_EX),
+        (libc::SYS_fcntl, 1, Operator::Eq, number(libc::F_SETOWN)),
+        (libc::SYS_fcntl, 1, Operator::Eq, F_SETOWN_EX),
         // Injecting keystrokes into a terminal.
-        (libc::SYS_ioctl, 1, Is::Eq, TIOCSTI),
-        (libc::SYS_ioctl, 1, Is::Eq, TIOCLINUX),
+        (libc::SYS_ioctl, 1, Operator::Eq, TIOCSTI),
+        (libc::SYS_ioctl, 1, Operator::Eq, TIOCLINUX),
         // Other processes' resource limits.
-        (libc::SYS_prlimit64, 0, Is::Ne, 0),
+        (libc::SYS_prlimit64, 0, Operator::Ne, 0),
     ];
-    let spaces = [
+    let namespaces = [
         libc::CLONE_NEWUSER,
         libc::CLONE_NEWNS,
         libc::CLONE_NEWNET,
@@ -112,7 +112,10 @@ fn conditional_rules() -> Vec<(libc::c_long, u8, Is, u64)> {
         libc::CLONE_NEWIPC,
         libc::CLONE_NEWUTS,
     ];
-    calls.extend(spaces.map(|space| (libc::SYS_clone, 0, Is::MaskedEq(number(space)), number(space))));
+    calls.extend(
+        namespaces
+            .map(|namespace| (libc::SYS_clone, 0, Operator::MaskedEq(number(namespace)), number(namespace))),
+    );
     calls
 }
 
@@ -122,15 +125,15 @@ const TIOCLINUX: u64 = 0x541c;
 
 /// Installs the filters for this process and all its descendants.
 pub(super) fn restrict() -> Result<(), String> {
-    let mut refused: BTreeMap<i64, Vec<SeccompRule>> =
+    let mut denied: BTreeMap<i64, Vec<SeccompRule>> =
         FORBIDDEN.iter().map(|call| (*call, Vec::new())).collect();
-    for (call, place, is, value) in conditional_rules() {
-        let condition = SeccompCondition::new(place, Length::Dword, is, value)
-            .and_then(|one| SeccompRule::new(vec![one]));
-        refused.entry(call).or_default().push(condition.map_err(|why| why.to_string())?);
+    for (call, index, operator, value) in conditional_rules() {
+        let condition = SeccompCondition::new(index, Length::Dword, operator, value)
+            .and_then(|condition| SeccompRule::new(vec![condition]));
+        denied.entry(call).or_default().push(condition.map_err(|error| error.to_string())?);
     }
     block_x32_calls()?;
-    install(refused, libc::EPERM)?;
+    install(denied, libc::EPERM)?;
     // `clone3` takes its arguments in memory, which a filter cannot inspect. If the call fails with `ENOSYS`, libraries
     // fall back to `clone`.
     install(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)
@@ -145,35 +148,32 @@ fn block_x32_calls() -> Result<(), String> {
         return Ok(());
     }
     let step = |code: u32, jt, jf, k| sock_filter { code: code as u16, jt, jf, k };
-    let refuse = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
+    let deny = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
     let program = [
         // The system call number is the first field of the filter's input.
         step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
         step(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 0, 1, X32_BIT),
-        step(libc::BPF_RET | libc::BPF_K, 0, 0, refuse),
+        step(libc::BPF_RET | libc::BPF_K, 0, 0, deny),
         step(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),
     ];
     apply_filter(&program).map_err(install_error)
 }
 
-fn install_error(why: seccompiler::Error) -> String {
-    format!("cannot install the seccomp filter for system calls: {why}")
+fn install_error(error: seccompiler::Error) -> String {
+    format!("cannot install the seccomp filter for system calls: {error}")
 }
 
-fn install(refused: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> Result<(), String> {
-    let processor = std::env::consts::ARCH.try_into().map_err(|_| {
+fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> Result<(), String> {
+    let arch = std::env::consts::ARCH.try_into().map_err(|_| {
         format!(
             "unsupported architecture {}; the sandbox supports x86_64, aarch64 and riscv64",
             std::env::consts::ARCH
         )
     })?;
-    let filter = SeccompFilter::new(
-        refused,
-        SeccompAction::Allow,
-        SeccompAction::Errno(answer.unsigned_abs()),
-        processor,
-    );
-    let program: seccompiler::BpfProgram =
-        filter.and_then(TryInto::try_into).map_err(|why| format!("invalid list of system calls: {why}"))?;
+    let filter =
+        SeccompFilter::new(denied, SeccompAction::Allow, SeccompAction::Errno(answer.unsigned_abs()), arch);
+    let program: seccompiler::BpfProgram = filter
+        .and_then(TryInto::try_into)
+        .map_err(|error| format!("invalid list of system calls: {error}"))?;
     apply_filter(&program).map_err(install_error)
 }

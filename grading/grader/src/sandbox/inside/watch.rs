@@ -51,13 +51,13 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
             return Err("changing the root directory and the user requires root. Run as root".to_owned());
         }
         (Level::Chroot, Purpose::Run, _) => chroot::create(&mut plan, Path::new(&program[0]))
-            .map_err(|why| format!("cannot create the program's root directory: {why}"))?,
+            .map_err(|error| format!("cannot create the program's root directory: {error}"))?,
         _ => None,
     };
-    let lent = ChownGuard::new(plan.user, &plan.writable)?;
+    let chown_guard = ChownGuard::new(plan.user, &plan.writable)?;
 
     // The write end stays open until this process exits, however that happens.
-    let (end, _alive) = std::io::pipe().map_err(|why| format!("cannot create a pipe: {why}"))?;
+    let (end, _alive) = std::io::pipe().map_err(|error| format!("cannot create a pipe: {error}"))?;
     let mut guard = Command::new(&plan.helper);
     guard
         .args([COMMAND, GUARD])
@@ -67,23 +67,24 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .process_group(0);
-    let mut guard = guard.spawn().map_err(|why| format!("cannot start {}: {why}", plan.helper.display()))?;
-    let group = Pid::from_raw(i32::try_from(guard.id()).map_err(|why| why.to_string())?);
+    let mut guard =
+        guard.spawn().map_err(|error| format!("cannot start {}: {error}", plan.helper.display()))?;
+    let group = Pid::from_raw(i32::try_from(guard.id()).map_err(|error| error.to_string())?);
 
-    let ended = start(&plan, program, group).and_then(|program| supervise(&plan, program, group));
+    let outcome = start(&plan, program, group).and_then(|program| supervise(&plan, program, group));
     // Processes that have already exited need no signal. The guard always exists.
     let _ = killpg(group, Signal::SIGKILL);
     let _ = guard.wait();
-    drop(lent);
-    ended.map(exit_code)
+    drop(chown_guard);
+    outcome.map(exit_code)
 }
 
 /// Runs the guard: waits until the watcher is gone, then cleans up after it and kills its own process group.
 pub(super) fn guard(temporary_root: Option<OsString>) -> Result<ExitCode, String> {
-    SigSet::all().thread_block().map_err(|why| format!("cannot block signals: {why}"))?;
+    SigSet::all().thread_block().map_err(|error| format!("cannot block signals: {error}"))?;
     let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
     temporary_root.iter().for_each(|root| chroot::remove_temporary(root.as_ref()));
-    killpg(Pid::from_raw(0), Signal::SIGKILL).map_err(|why| format!("cannot kill the program: {why}"))?;
+    killpg(Pid::from_raw(0), Signal::SIGKILL).map_err(|error| format!("cannot kill the program: {error}"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -101,51 +102,52 @@ fn start(plan: &Plan, program: &[OsString], group: Pid) -> Result<Child, String>
     }
     command.args([COMMAND, APPLY, &plan.to_text()]).args(program);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(group.as_raw());
-    command.spawn().map_err(|why| format!("cannot start {}: {why}", command.get_program().display()))
+    command.spawn().map_err(|error| format!("cannot start {}: {error}", command.get_program().display()))
 }
 
 /// Waits for the program to exit, and kills it if necessary.
 fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, String> {
-    let (stop, stopped) = mpsc::channel();
+    let (stop, stop_receiver) = mpsc::channel();
     let printed = Arc::new(AtomicU64::new(0));
-    let most = plan.limits.output;
+    let max_bytes = plan.limits.output;
     let output = program.stdout.take();
     let errors = program.stderr.take();
-    let to = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
-    let to_output =
-        to(std::io::stdout().as_fd()).map_err(|why| format!("cannot open its standard output: {why}"))?;
-    let to_errors =
-        to(std::io::stderr().as_fd()).map_err(|why| format!("cannot open its standard error: {why}"))?;
+    let duplicate = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
+    let stdout = duplicate(std::io::stdout().as_fd())
+        .map_err(|error| format!("cannot open its standard output: {error}"))?;
+    let stderr = duplicate(std::io::stderr().as_fd())
+        .map_err(|error| format!("cannot open its standard error: {error}"))?;
     let counter = Arc::clone(&printed);
-    let teller = stop.clone();
-    let errors = std::thread::spawn(move || forward_output(errors, to_errors, most, &counter, &teller));
-    let teller = stop.clone();
+    let stop_sender = stop.clone();
+    let errors =
+        std::thread::spawn(move || forward_output(errors, stderr, max_bytes, &counter, &stop_sender));
+    let stop_sender = stop.clone();
     let output = std::thread::spawn(move || {
         let mut output = output;
         let mut first = Vec::new();
-        let read =
+        let result =
             output.as_mut().map(|output| output.take(STARTED_MARKER.len() as u64).read_to_end(&mut first));
-        let started = read.is_some_and(|read| read.is_ok()) && first == STARTED_MARKER;
-        forward_output(output, to_output, most, &printed, &teller);
+        let started = result.is_some_and(|result| result.is_ok()) && first == STARTED_MARKER;
+        forward_output(output, stdout, max_bytes, &printed, &stop_sender);
         started
     });
     let plan = plan.clone();
-    let keeper = std::thread::spawn(move || {
-        let reason = monitor_limits(&plan, group, &stopped);
+    let monitor = std::thread::spawn(move || {
+        let reason = monitor_limits(&plan, group, &stop_receiver);
         if reason.is_some() {
             let _ = killpg(group, Signal::SIGKILL);
         }
         reason
     });
-    let status = program.wait().map_err(|why| format!("cannot wait for the program: {why}"))?;
+    let status = program.wait().map_err(|error| format!("cannot wait for the program: {error}"))?;
     // Background processes would keep the output pipes open.
     let _ = killpg(group, Signal::SIGKILL);
     let started = output.join().unwrap_or(false);
     let _ = errors.join();
     drop(stop);
-    let reason = keeper.join().unwrap_or(None);
+    let reason = monitor.join().unwrap_or(None);
     Ok(match reason {
-        Some(StopReason::Exceeded(what)) => Outcome::Exceeded(what),
+        Some(StopReason::Exceeded(limit)) => Outcome::Exceeded(limit),
         Some(StopReason::Abandoned) => Outcome::Abandoned,
         None if started => exit_outcome(status),
         None => Outcome::NotStarted,
@@ -163,8 +165,8 @@ fn exit_outcome(status: ExitStatus) -> Outcome {
 /// Forwards a stream until EOF. `printed` counts the bytes written to both of the program's output streams.
 fn forward_output(
     from: Option<impl Read>,
-    mut to: File,
-    most: u64,
+    mut destination: File,
+    max_bytes: u64,
     printed: &AtomicU64,
     stop: &Sender<StopReason>,
 ) {
@@ -172,9 +174,9 @@ fn forward_output(
     let mut buffer = vec![0; 1 << 16];
     while let Ok(length @ 1..) = from.read(&mut buffer) {
         let before = printed.fetch_add(length as u64, Ordering::Relaxed);
-        let reason = if before + length as u64 > most {
+        let reason = if before + length as u64 > max_bytes {
             StopReason::Exceeded(LimitKind::Output)
-        } else if to.write_all(&buffer[..length]).is_err() {
+        } else if destination.write_all(&buffer[..length]).is_err() {
             StopReason::Abandoned
         } else {
             continue;
@@ -186,12 +188,12 @@ fn forward_output(
 }
 
 /// Monitors the limits. Returns when the program has exited or must be stopped.
-fn monitor_limits(plan: &Plan, group: Pid, stopped: &Receiver<StopReason>) -> Option<StopReason> {
-    let began = Instant::now();
+fn monitor_limits(plan: &Plan, group: Pid, stop_receiver: &Receiver<StopReason>) -> Option<StopReason> {
+    let started_at = Instant::now();
     let disk_before = processes::disk_usage(&plan.writable);
-    let mut next_count = began;
+    let mut next_measurement = started_at;
     loop {
-        match stopped.recv_timeout(CHECK_INTERVAL) {
+        match stop_receiver.recv_timeout(CHECK_INTERVAL) {
             Ok(reason) => return Some(reason),
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {}
@@ -199,11 +201,11 @@ fn monitor_limits(plan: &Plan, group: Pid, stopped: &Receiver<StopReason>) -> Op
         if parent_id() != plan.grader {
             return Some(StopReason::Abandoned);
         }
-        if began.elapsed() > plan.limits.time {
+        if started_at.elapsed() > plan.limits.time {
             return Some(StopReason::Exceeded(LimitKind::Time));
         }
         let now = Instant::now();
-        if now < next_count {
+        if now < next_measurement {
             continue;
         }
         if processes::group_memory(group.as_raw()) > plan.limits.memory {
@@ -212,21 +214,23 @@ fn monitor_limits(plan: &Plan, group: Pid, stopped: &Receiver<StopReason>) -> Op
         if processes::disk_usage(&plan.writable).saturating_sub(disk_before) > plan.limits.disk {
             return Some(StopReason::Exceeded(LimitKind::Disk));
         }
-        next_count = now + now.elapsed() * MEASUREMENT_INTERVAL_FACTOR;
+        next_measurement = now + now.elapsed() * MEASUREMENT_INTERVAL_FACTOR;
     }
 }
 
 /// Fails if the program's user cannot access the files that the program is allowed to read. In a private root, parent
 /// folders do not matter, because the sandbox creates them.
 fn check_access(plan: &Plan, program: &Path) -> Result<(), String> {
-    let closed =
-        |path: &&Path, rights: u32| path.metadata().is_ok_and(|facts| facts.mode() & rights != rights);
-    let above = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
-    let above = above.chain(plan.readable.iter().map(PathBuf::as_path));
-    let folders = above.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
+    let lacks_permission =
+        |path: &&Path, bits: u32| path.metadata().is_ok_and(|metadata| metadata.mode() & bits != bits);
+    let paths = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
+    let paths = paths.chain(plan.readable.iter().map(PathBuf::as_path));
+    let folders = paths.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
     let itself = plan.readable.iter().map(PathBuf::as_path).chain([program]);
-    let first =
-        itself.filter(|path| closed(path, 0o004)).chain(folders.filter(|path| closed(path, 0o001))).next();
+    let first = itself
+        .filter(|path| lacks_permission(path, 0o004))
+        .chain(folders.filter(|path| lacks_permission(path, 0o001)))
+        .next();
     first.map_or(Ok(()), |path| {
         Err(format!(
             "students' programs run as a separate user, who has no access to {0}. Run `chmod o+rX {0}`, or \
@@ -244,12 +248,12 @@ struct ChownGuard<'a> {
 impl ChownGuard<'_> {
     fn new(user: Option<u32>, folders: &[PathBuf]) -> Result<ChownGuard<'_>, String> {
         let Some(user) = user else { return Ok(ChownGuard { folders: &[] }) };
-        let lent = ChownGuard { folders };
+        let chown_guard = ChownGuard { folders };
         for folder in folders {
             chown_recursive(folder, user)
-                .map_err(|why| format!("cannot change the owner of {}: {why}", folder.display()))?;
+                .map_err(|error| format!("cannot change the owner of {}: {error}", folder.display()))?;
         }
-        Ok(lent)
+        Ok(chown_guard)
     }
 }
 

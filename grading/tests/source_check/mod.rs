@@ -5,8 +5,8 @@ use labs::forbidden::find_forbidden;
 use labs::student_files::StudentFiles;
 use serde::Deserialize;
 
-fn rejections(of: &str, path: &str, text: &str) -> Vec<String> {
-    find_forbidden(path, text).iter().map(|one| format!("{of}: {path}:{one}")).collect()
+fn rejections(source: &str, path: &str, text: &str) -> Vec<String> {
+    find_forbidden(path, text).iter().map(|violation| format!("{source}: {path}:{violation}")).collect()
 }
 
 /// The code that a variant or mutant inserts into the reference. Building each one would take seconds and add nothing,
@@ -21,23 +21,24 @@ struct EditFile {
 fn no_solution_or_planted_bug_is_rejected() {
     let files = crate::files();
     let students = StudentFiles::load(crate::root()).expect("the list is readable");
-    let mut found = Vec::new();
+    let mut violations = Vec::new();
     let mut pieces = 0;
     for path in students.files() {
-        found.extend(rejections("reference", path, &String::from_utf8_lossy(&files[path])));
+        violations.extend(rejections("reference", path, &String::from_utf8_lossy(&files[path])));
     }
-    let is_sheet = |path: &str| path.starts_with("grading/variants/") || path.starts_with("grading/mutants/");
-    for (path, bytes) in files.iter().filter(|(path, _)| is_sheet(path) && path.ends_with(".toml")) {
-        let sheet: EditFile = toml_edit::de::from_slice(bytes).expect("the file is valid");
-        for edit in sheet.edits {
+    let is_edit_file =
+        |path: &str| path.starts_with("grading/variants/") || path.starts_with("grading/mutants/");
+    for (path, bytes) in files.iter().filter(|(path, _)| is_edit_file(path) && path.ends_with(".toml")) {
+        let file: EditFile = toml_edit::de::from_slice(bytes).expect("the file is valid");
+        for edit in file.edits {
             assert!(
                 edit.new.parse::<proc_macro2::TokenStream>().is_ok(),
                 "{path}: a fragment is not valid Rust on its own"
             );
-            found.extend(rejections(path, "raft/src/core/election.rs", &edit.new));
+            violations.extend(rejections(path, "raft/src/core/election.rs", &edit.new));
             pieces += 1;
         }
     }
     assert!(pieces > 200, "only {pieces} fragments");
-    assert!(found.is_empty(), "{found:#?}");
+    assert!(violations.is_empty(), "{violations:#?}");
 }
