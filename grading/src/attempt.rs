@@ -57,7 +57,7 @@ pub struct Attempt {
 /// Seed counts that [`run_until`] tries first. The first seed catches most bugs.
 const INITIAL_SEED_COUNTS: [u64; 2] = [1, 3];
 
-/// Runs the fast scenarios with a few seeds. If `enough` does not accept the result, goes on to run all scenarios with
+/// Runs the fast scenarios with a few seeds. If `is_sufficient` does not accept the result, goes on to run all scenarios with
 /// all seeds.
 pub fn run_until(
     suites: &[Suite],

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 
-/// Calls `work` on every item using `jobs` threads, and `done` on the results in item order. `work` also receives its
+/// Calls `work` on every item using `jobs` threads, and `on_result` on the results in item order. `work` also receives its
 /// zero-based thread index.
 ///
 /// # Errors

@@ -2,7 +2,7 @@
 
 const MARKER_PREFIX: &str = "<!-- made: ";
 
-/// Returns the page with each block replaced by the result of `make`. If `make` returns `None`, the block is left
+/// Returns the page with each block replaced by the result of `generate`. If `generate` returns `None`, the block is left
 /// unchanged.
 pub(super) fn replace<E>(
     text: &str,

@@ -63,7 +63,7 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
     })
 }
 
-/// Writes each page with the blocks that `make` returns. With `check`, only reports which pages would change.
+/// Writes each page with the blocks that `generate` returns. With `check`, only reports which pages would change.
 fn update(
     root: &Path,
     files: &Files,

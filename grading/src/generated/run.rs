@@ -34,7 +34,7 @@ const REAL_SERVER_PART: &str = "lab5";
 pub(super) enum Outcome {
     /// A scenario failed.
     Killed(Box<Finding>),
-    /// Every scenario that reaches the change passed. `differ` counts the runs whose traces differ from the
+    /// Every scenario that reaches the change passed. `differing_runs` counts the runs whose traces differ from the
     /// reference's.
     Survived {
         /// Number of runs with different traces.
@@ -98,7 +98,7 @@ impl<'a> Runner<'a> {
         Ok(Runner { suites, seeds, full, reference, covered_blocks: covered, kill_counts: Mutex::default() })
     }
 
-    /// Runs one mutant until a scenario fails. If it is documented as harmless (`argued`), one seed is enough, unless
+    /// Runs one mutant until a scenario fails. If it is documented as harmless (`is_harmless`), one seed is enough, unless
     /// `--full` is given.
     pub(super) fn run(
         &self,

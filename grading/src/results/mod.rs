@@ -193,7 +193,7 @@ impl Named for SoakResult {
     }
 }
 
-/// Removes the results that are no longer `wanted`.
+/// Removes the results whose names `keep` rejects.
 fn retain_results<T: Named>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&str) -> bool) {
     batches.iter_mut().for_each(|batch| batch.results.retain(|result| keep(result.name())));
     batches.retain(|batch| !batch.results.is_empty());

@@ -69,7 +69,7 @@ pub fn run(tests: Vec<Test>) -> ExitCode {
     libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit_code()
 }
 
-/// Waits until `is_done` returns true. `what` completes the phrase "waiting until …".
+/// Waits until `is_done` returns true. `condition` completes the phrase "waiting until …".
 ///
 /// # Panics
 /// Panics after [`TIMEOUT`].

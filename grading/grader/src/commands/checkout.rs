@@ -41,7 +41,7 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the starter code and this student's files to `place`, configured to run programs in the sandbox. Reuses
+/// Writes the starter code and this student's files to `folder`, configured to run programs in the sandbox. Reuses
 /// existing build artifacts.
 pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, folder: &Path) -> Result<(), CliError> {
     let student_files = store.load_graded_files(student)?;

@@ -54,7 +54,7 @@ impl Regrade {
         Ok(regrade)
     }
 
-    /// Regrades the submissions with the current kit and writes the results to `to`, using the limits from the rubric
+    /// Regrades the submissions with the current kit and writes the results to `destination`, using the limits from the rubric
     /// stored there.
     ///
     /// # Errors

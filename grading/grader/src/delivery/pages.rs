@@ -109,7 +109,7 @@ fn write_folder(gradebook: &Gradebook, pages: Vec<Vec<u8>>, folder: &Path) -> Re
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes an archive that can be uploaded to the platform. `shown` contains the rows as students see them, with their
+/// Writes an archive that can be uploaded to the platform. `student_rows` contains the rows as students see them, with their
 /// pages.
 fn write_upload_archive(
     gradebook: &Gradebook,

@@ -16,7 +16,7 @@ pub fn single_line(text: &str) -> String {
     sanitize(text).split(['\n', '\t']).map(str::trim_end).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns plain text, truncated to at most `most` characters.
+/// Returns plain text, truncated to at most `max_chars` characters.
 pub fn truncate(text: &str, max_chars: usize) -> String {
     let text = sanitize(text);
     match text.char_indices().nth(max_chars) {

@@ -166,7 +166,7 @@ fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
     Err(CliError::failed("cannot copy the crates. Fix the error above, or omit --vendor"))
 }
 
-/// Plants a bug in a copy of the code at `place`. Returns a description of the bug, or the reason no bug could be
+/// Plants a bug in a copy of the code at `checkout`. Returns a description of the bug, or the reason no bug could be
 /// planted.
 fn plant_bug(
     generator: &QuizGenerator,

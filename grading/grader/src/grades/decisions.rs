@@ -57,7 +57,7 @@ impl Decisions {
         Ok(Decisions(store.read_json(FILE)?.unwrap_or_default()))
     }
 
-    /// Merges the decisions from several grades folders into `to`.
+    /// Merges the decisions from several grades folders into `destination`.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.

@@ -122,7 +122,7 @@ impl Collector {
         self.anomalies.entry(anomaly).or_insert_with(|| (0, names::display_name(path))).0 += 1;
     }
 
-    /// Counts a file or folder toward the entry limit and returns how to handle it. `inside` is the number of enclosing
+    /// Counts a file or folder toward the entry limit and returns how to handle it. `depth` is the number of enclosing
     /// archives.
     pub(super) fn classify(&mut self, path: &str, depth: usize) -> Handling {
         self.entries += 1;
@@ -169,7 +169,7 @@ impl Collector {
         full
     }
 
-    /// Reads a file as a source file or an archive, according to `want`.
+    /// Reads a file as a source file or an archive, according to `handling`.
     pub(super) fn read(&mut self, handling: Handling, path: &str, reader: &mut dyn Read, depth: usize) {
         match handling {
             Handling::Skip => {}
@@ -211,7 +211,7 @@ impl Collector {
         }
     }
 
-    /// Reads a file that may be an archive. `inside` is the number of enclosing archives.
+    /// Reads a file that may be an archive. `depth` is the number of enclosing archives.
     pub(super) fn read_file(&mut self, path: &str, input: Input, depth: usize) {
         (self.unpack)(self, path, input, depth);
     }

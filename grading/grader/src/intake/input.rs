@@ -44,7 +44,7 @@ impl Input {
         Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_offset: 0, read_budget })
     }
 
-    /// Copies the rest of a reader to an anonymous temporary file. Returns `None` if it exceeds `most` bytes.
+    /// Copies the rest of a reader to an anonymous temporary file. Returns `None` if it exceeds `max_bytes` bytes.
     pub(super) fn copy_of(reader: &mut dyn Read, max_bytes: u64) -> io::Result<Option<Input>> {
         let mut copy = tempfile::spooled_tempfile(MAX_BYTES_IN_MEMORY);
         let count = io::copy(&mut reader.take(max_bytes + 1), &mut copy)?;
@@ -106,7 +106,7 @@ impl Input {
 }
 
 impl Read for Input {
-    /// Fills `into` with as many bytes as are available.
+    /// Fills `buffer` with as many bytes as are available.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() && self.position < self.length {

@@ -11,7 +11,7 @@ use tar::{Archive, Entry, EntryType, PaxExtensions};
 /// Maximum size of a record that describes the next file.
 const MAX_RECORD_BYTES: u64 = 64 * 1024;
 
-/// Reads the archive at `path`. `inside` is the number of enclosing archives.
+/// Reads the archive at `path`. `depth` is the number of enclosing archives.
 pub(super) fn read_archive(collector: &mut Collector, path: &str, reader: &mut dyn Read, depth: usize) {
     let mut metered = collector.metered(reader);
     let result = for_each_entry(&mut metered, &mut |name, kind, entry| {

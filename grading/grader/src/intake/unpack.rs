@@ -25,7 +25,7 @@ pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
     }
 }
 
-/// Reads a file that may be an archive. `inside` is the number of enclosing archives.
+/// Reads a file that may be an archive. `depth` is the number of enclosing archives.
 fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) {
     if archives::is_document(path) {
         return;

@@ -6,7 +6,7 @@ use super::names;
 use zip::ZipArchive;
 use zip::result::ZipError;
 
-/// Reads the archive at `path`. `inside` is the number of enclosing archives.
+/// Reads the archive at `path`. `depth` is the number of enclosing archives.
 pub(super) fn read_archive(collector: &mut Collector, path: &str, input: Input, depth: usize) {
     let mut archive = match input.unzip(false) {
         Ok(archive) => archive,

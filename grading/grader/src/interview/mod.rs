@@ -266,7 +266,7 @@ impl QuizGenerator {
             .map_err(|error| CliError::failed(format!("cannot start {}: {error}", path.display())))
     }
 
-    /// Returns questions about the submission in this folder, avoiding those already `asked`, or an explanation if
+    /// Returns questions about the submission in this folder, avoiding those in `used_keys`, or an explanation if
     /// there are none.
     fn questions(
         &self,

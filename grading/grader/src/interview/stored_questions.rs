@@ -29,7 +29,7 @@ pub(super) struct QuestionCache<'a> {
 }
 
 impl QuestionCache<'_> {
-    /// Loads the stored questions whose cache key matches the one returned by `of`.
+    /// Loads the stored questions whose cache key matches the one returned by `key_of`.
     pub(super) fn load<'a>(
         store: &'a Store,
         out: &'a Path,
@@ -51,7 +51,7 @@ impl QuestionCache<'_> {
         self.entries.iter().filter(|(_, cached)| cached.is_some()).count()
     }
 
-    /// Returns the questions for the student in this row. If there are none yet, calls `make`, which returns either new
+    /// Returns the questions for the student in this row. If there are none yet, calls `generate`, which returns either new
     /// questions or an explanation of why there are none.
     ///
     /// # Errors

@@ -265,7 +265,7 @@ impl Session<'_> {
         }
     }
 
-    /// Returns the results of these parts. Reuses those in `known` that are for the same files and conditions.
+    /// Returns the results of these parts. Reuses those in `cached` that are for the same files and conditions.
     fn grade_parts(
         &self,
         workshop: &Workshop,

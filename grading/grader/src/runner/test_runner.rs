@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Runs the tests of one program and reports each result in order. The program is stopped if it produces no result for
-/// `silence`, or when the submission's time limit is reached.
+/// `idle_timeout`, or when the submission's time limit is reached.
 ///
 /// # Errors
 /// Returns an error if the program cannot be started.

@@ -51,12 +51,12 @@ impl<'a> TimeBudget<'a> {
         TimeBudget { reference, limit: None, spent: Duration::ZERO, expected: Duration::ZERO }
     }
 
-    /// Returns whether a run that started at `began` has exceeded the time limit.
+    /// Returns whether a run that started at `started_at` has exceeded the time limit.
     pub fn is_exhausted(&self, started_at: Instant) -> bool {
         self.limit.is_some_and(|limit| self.spent + started_at.elapsed() >= limit)
     }
 
-    /// Charges the time elapsed since `began` to the budget.
+    /// Charges the time elapsed since `started_at` to the budget.
     pub fn charge(&mut self, started_at: Instant, tests: &[&Test], seeds: Seeds) {
         self.spent += started_at.elapsed();
         self.expected += tests.iter().map(|test| expected_time(self.reference, test, seeds)).sum();

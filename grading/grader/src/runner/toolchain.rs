@@ -43,7 +43,7 @@ impl Toolchain {
         Ok(Toolchain { sysroot, home })
     }
 
-    /// Returns a command that runs cargo in this directory. It can write only under `place`, and is killed after
+    /// Returns a command that runs cargo in this directory. It can write only under `workshop_dir`, and is killed after
     /// `time`.
     pub fn cargo(&self, sandbox: &Sandbox, directory: &Path, workshop_dir: &Path, time: Duration) -> Command {
         // Cargo reads the configuration in every parent directory and fails if access is denied. With namespaces, those

@@ -57,8 +57,8 @@ pub enum Level {
 }
 
 impl std::fmt::Display for Level {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(match self {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
             Level::None => "none",
             Level::Chroot => "chroot",
             Level::Contained => "contained",

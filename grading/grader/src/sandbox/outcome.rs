@@ -79,16 +79,16 @@ impl Outcome {
 }
 
 impl std::fmt::Display for Outcome {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let message = match self {
-            Outcome::Code(code) => return write!(formatter, "it exited with code {code}"),
+            Outcome::Code(code) => return write!(f, "it exited with code {code}"),
             Outcome::Signal(6) => {
                 "it aborted (signal 6), for example because of a panic that cannot unwind, a failed \
                  allocation or a stack overflow"
             }
             Outcome::Signal(11) => "it accessed invalid memory (signal 11)",
             Outcome::Signal(25) => "it exceeded the file size limit (signal 25)",
-            Outcome::Signal(signal) => return write!(formatter, "it was killed by signal {signal}"),
+            Outcome::Signal(signal) => return write!(f, "it was killed by signal {signal}"),
             Outcome::Exceeded(LimitKind::Time) => "it exceeded the time limit",
             Outcome::Exceeded(LimitKind::Memory) => "it exceeded the memory limit",
             Outcome::Exceeded(LimitKind::Disk) => "it exceeded the disk limit",
@@ -96,6 +96,6 @@ impl std::fmt::Display for Outcome {
             Outcome::NotStarted => "the sandbox could not start it",
             Outcome::Abandoned => "it was interrupted externally",
         };
-        formatter.write_str(message)
+        f.write_str(message)
     }
 }

@@ -107,7 +107,7 @@ impl Targets {
 
 impl HostileSubmission {
     /// Returns the submission's files: the starter's stubs with the hostile code inserted, plus any extra files. `test`
-    /// is the name of the test to run, for submissions that claim to have passed it; `aims` are the targets.
+    /// is the name of the test to run, for submissions that claim to have passed it.
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.

@@ -31,7 +31,7 @@ fn final_run_student(id: &str, first: u64) -> Student {
     student
 }
 
-/// Creates the grades folders for a class that was sharded across `of` machines.
+/// Creates the grades folders for a class that was sharded across `total` machines.
 fn graded_shards(folder: &Path, total: u64) -> MergeArguments {
     let mut folders = Vec::new();
     for number in 1..=total {

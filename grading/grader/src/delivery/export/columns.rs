@@ -9,7 +9,7 @@ pub(super) const TOTAL: &str = "total";
 /// A column index, and the lab or part whose points go in that column.
 pub(super) type ColumnAssignment = (usize, String);
 
-/// Matches columns to labs and parts, either by title or according to `asked`, the instructor's list of `PART=COLUMN`
+/// Matches columns to labs and parts, either by title or according to `requested`, the instructor's list of `PART=COLUMN`
 /// pairs.
 ///
 /// # Errors

@@ -72,8 +72,8 @@ pub struct FilledGradebook {
     pub notes: Vec<String>,
 }
 
-/// Enters the points into the file. `asked` explicitly assigns columns that cannot be matched by title. With
-/// `nothing_is_zero`, a lab that a student has not handed in gets a zero.
+/// Enters the points into the file. `requested` explicitly assigns columns that cannot be matched by title. With
+/// `missing_is_zero`, a lab that a student has not handed in gets a zero.
 ///
 /// # Errors
 /// Returns an error if the file is not a gradebook of this platform, or if the columns are ambiguous.
@@ -253,7 +253,7 @@ fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
 }
 
-/// Returns the column's maximum points in Canvas, if that value differs from `most`.
+/// Returns the column's maximum points in Canvas, if that value differs from `max`.
 fn mismatched_maximum(table: &Table, column: usize, max: f64) -> Option<String> {
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;

@@ -35,7 +35,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// Parses a file with the first common delimiter for which `is_right` accepts the result.
+    /// Parses a file with the first common delimiter for which `is_valid` accepts the result.
     pub fn read(bytes: &[u8], is_valid: impl Fn(&Table) -> bool) -> Option<Table> {
         let (encoding, text) = decode(bytes);
         let table = |delimiter| {
