@@ -15,7 +15,6 @@ use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
 use labs::targets::{Binary, Request, Seeds, Termination, Traces};
 use scenario::line::{Listed, RunLine, RunVerdict};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time limits, and the number of scenarios that run in parallel.

@@ -9,7 +9,7 @@ use grader::commands::regrade::Regrade;
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab};
 use grader::grades::store::Store;
-use grader::people::{Adjustment, Adjustments, MatchedClass, MatchedStudent, Person, Rubric};
+use grader::people::{MatchedClass, MatchedStudent, Person, Rubric};
 use grader::runner::kit::Kit;
 use grader::runner::original_tests::OriginalTests;
 use grader::runner::session::Work;

@@ -6,7 +6,6 @@ use grader::grades::gradebook::Member;
 use grader::grades::record::Status;
 use grader::grades::store::Store;
 use std::path::Path;
-use std::process::Command;
 
 /// Moves the cursor up and overwrites a line.
 const FORGED: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  25\u{202e}";

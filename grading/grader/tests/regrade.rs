@@ -6,11 +6,9 @@ use crate::support::{
 };
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
-use grader::people::{Adjustment, Adjustments, Rubric};
+use grader::people::Rubric;
 use grader::{commands::diff, commands::show, grades::summary};
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::process::Command;
 
 /// Creates a team of two whose submission ID is the first member's login.
 fn team() -> (tempfile::TempDir, grader::grades::store::Store) {

@@ -1,8 +1,6 @@
 //! Tests of `cargo grade selftest --quick` and its report on hostile submissions. The full selftest runs nightly.
 
 use crate::support::run_grade;
-use std::path::Path;
-use std::process::{Command, Output};
 
 fn selftest(arguments: &[&str]) -> (Option<i32>, String) {
     run_grade(env!("CARGO_MANIFEST_DIR"), &[&["selftest", "--quick"], arguments].concat())

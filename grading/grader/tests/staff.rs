@@ -1,7 +1,7 @@
 //! Tests of staff decisions and of messages to staff.
 
 use crate::grades::{kit, row, store, student, text};
-use crate::support::{lab2a, load_grades, member, save_members, temp_dir, write_file, write_grades};
+use crate::support::{lab2a, load_grades, save_members, temp_dir, write_file, write_grades};
 use clap::Parser;
 use grader::cli::SettleArguments;
 use grader::cli::{Cli, Command};

@@ -22,7 +22,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
 use labs::targets::{Request, Seeds, Termination, Traces};
-use mutants::tree::{BuildOutcome, Tree};
+use mutants::tree::Tree;
 use scenario::line::{RunLine, RunVerdict};
 use std::path::Path;
 use std::process::ExitCode;

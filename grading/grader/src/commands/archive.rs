@@ -6,7 +6,6 @@
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
 use crate::commands::{class, diff};
-use crate::delivery::cli::MachinesArguments;
 use crate::grades::decisions;
 use crate::grades::gradebook::{Gradebook, PEOPLE, RUBRIC, Row};
 use crate::grades::record::is_selected;

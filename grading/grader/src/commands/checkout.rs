@@ -11,7 +11,7 @@ use crate::runner::workshop::Workshop;
 use crate::sandbox::Sandbox;
 use crate::{commands::locked, commands::show};
 use labs::error::CliError;
-use labs::files::{self, Files};
+use labs::files::{self};
 use labs::targets;
 use scenario::shell_word;
 use std::path::{Path, PathBuf};

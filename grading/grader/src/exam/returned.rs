@@ -3,12 +3,11 @@
 use super::{ANSWER, solutions_folder};
 use crate::cli::{ExamArguments, RunArguments};
 use crate::commands::class;
-use crate::delivery::cli::MachinesArguments;
 use crate::grades::gradebook::Gradebook;
 use crate::grades::record::{Status, format_points};
 use crate::grades::store::Store;
 use crate::naming;
-use crate::people::{self, Adjustment, Adjustments, AppendOutcome};
+use crate::people::{self, Adjustment, Adjustments};
 use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use std::path::{Path, PathBuf};

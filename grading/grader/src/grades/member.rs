@@ -1,7 +1,7 @@
 //! The members of a class as the grades folder records them: whose submission counts, and when it was due.
 
 use crate::grades::store::Store;
-use crate::intake::{Platform, Submission, Submitted};
+use crate::intake::{Platform, Submission, SubmissionTime};
 use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};

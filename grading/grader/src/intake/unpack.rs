@@ -3,7 +3,7 @@
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::collect::{Collector, Handling};
 use super::input::Input;
-use super::{Location, Piece, folder, names, tar_archive, zip_archive};
+use super::{Location, Piece, folder, tar_archive, zip_archive};
 use flate2::read::MultiGzDecoder;
 use labs::student_files::StudentFiles;
 use std::io::{self, Cursor, Read};

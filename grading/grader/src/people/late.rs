@@ -2,7 +2,6 @@
 //!
 //! Days are calendar days in the course's time zone.
 
-use crate::intake::Submission;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
 use serde::{Deserialize, Serialize};

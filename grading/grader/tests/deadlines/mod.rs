@@ -12,7 +12,6 @@ use grader::grades::attempts::Attempt;
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
 use grader::grades::store::Store;
-use grader::grades::summary;
 use grader::intake::{Submission, SubmissionTime, TimeSource};
 use grader::people::{self, ClassList, Rubric};
 use grader::runner::earlier::grade_versions;

@@ -7,13 +7,11 @@ use crate::intake::random;
 use crate::support::{adjust, write_grades};
 use grader::delivery::export::class::markdown_table;
 use grader::delivery::export::gradebook::{Platform, fill};
-use grader::delivery::platforms::{Format, render};
+use grader::delivery::platforms::Format;
 use grader::grades::record::format_points;
-use grader::grades::summary;
-use grader::people::{Adjustment, Adjustments, Rubric};
+use grader::people::Rubric;
 use jiff::SignedDuration;
 use serde_json::Value;
-use std::collections::BTreeSet;
 
 const ANA: &str = "id\nana\n";
 

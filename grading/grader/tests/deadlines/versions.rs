@@ -3,8 +3,6 @@
 use super::{commit, grade, rubric};
 use crate::grades::text;
 use crate::support::{adjust, load_grades};
-use grader::grades::gradebook::Gradebook;
-use grader::people::{Adjustment, Adjustments};
 
 const ANA: &str = "id\nana\n";
 const COURSE: &str =

@@ -1,7 +1,7 @@
 //! Tests that use Canvas and Moodle gradebooks. All names are fictional.
 
 use super::{class, row};
-use grader::delivery::export::gradebook::{self, FilledGradebook, Platform, fill};
+use grader::delivery::export::gradebook::{FilledGradebook, Platform, fill};
 use grader::grades::gradebook::Gradebook;
 use grader::grades::record::Status;
 use labs::error::CliError;

@@ -4,9 +4,7 @@ use super::row;
 use crate::support::{run_grade, save_members, temp_dir, write_file};
 use grader::grades::record::Status;
 use grader::grades::store::Store;
-use std::io::Read;
 use std::path::Path;
-use std::process::Command;
 
 /// Runs `cargo grade pages` in the grades folder's parent directory, and returns its output.
 fn run_pages(folder: &Path, arguments: &[&str]) -> String {

@@ -4,7 +4,7 @@ use crate::support::{temp_dir, write_file};
 use grader::grades::member::Member;
 use grader::intake::Submission;
 use grader::people::{LateRule, Lateness, Person, Rubric};
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 fn submission_at(time: &str) -> Submission {
     let mut submission = Submission::from_path("alice".as_ref());

@@ -30,7 +30,7 @@ pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
         match (common.first(), candidates.is_empty()) {
             // Submissions that match no student come last, and never replace the one that counts.
             (Some(person), _) if common.len() == 1 => {
-                drop(matches.rows_by_person.entry(*person).or_insert(row))
+                matches.rows_by_person.entry(*person).or_insert(row);
             }
             (_, true) if has_only_name => {
                 // Without a class list, the ID is the name that the platform gave to the submission.
