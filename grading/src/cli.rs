@@ -1,5 +1,6 @@
 //! Commands, options and help texts.
 
+use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use labs::cli::{Format, ForwardedArguments};
 use std::num::{NonZeroU64, NonZeroUsize};
@@ -267,14 +268,12 @@ pub struct PageArguments {
     pub jobs: Option<NonZeroUsize>,
 }
 
-fn parse_seeds(text: &str) -> Result<NonZeroU64, String> {
-    text.parse().map_err(|_| {
-        "the number of seeds must be a whole number of at least 1, for example --seeds 10".to_owned()
-    })
+fn parse_seeds(text: &str) -> anyhow::Result<NonZeroU64> {
+    text.parse()
+        .ok()
+        .context("the number of seeds must be a whole number of at least 1, for example --seeds 10")
 }
 
-fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
-    text.parse().map_err(|_| {
-        "the number of jobs must be a whole number of at least 1, for example --jobs 2".to_owned()
-    })
+fn parse_jobs(text: &str) -> anyhow::Result<NonZeroUsize> {
+    text.parse().ok().context("the number of jobs must be a whole number of at least 1, for example --jobs 2")
 }

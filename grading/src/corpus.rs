@@ -4,6 +4,7 @@
 //! corpus verifies that every edit applies to the workspace and every expected rule exists.
 
 use crate::edit::{Edit, Sources};
+use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
@@ -108,17 +109,17 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let scenarios: Scenarios = scenarios.collect();
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
     for (id, mutant) in read::<Mutant>(files, MUTANTS)? {
-        let invalid_file = |problem: &str| invalid_file_error(MUTANTS, &id, problem);
-        let number = number(&id).ok_or_else(|| {
-            invalid_file(
+        let invalid_file = |error| invalid_file_error(MUTANTS, &id, error);
+        let number = number(&id)
+            .context(
                 "the file name must be at least two digits followed by words, for example 01-votes-twice",
             )
-        })?;
-        check(&mutant, &scenarios).map_err(|problem| invalid_file(&problem))?;
-        let edited = edited_files(&mutant.edits, &sources).map_err(|problem| invalid_file(&problem))?;
+            .map_err(invalid_file)?;
+        check(&mutant, &scenarios).map_err(invalid_file)?;
+        let edited = edited_files(&mutant.edits, &sources).map_err(invalid_file)?;
         let kit = edited.iter().any(|file| !students.contains(&file.as_str()));
         if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, ..mutant }) {
-            return Err(invalid_file(&format!("{} has the same number; choose a different one", other.id)));
+            return Err(invalid_file(anyhow!("{} has the same number; choose a different one", other.id)));
         }
     }
     Ok(mutants.into_values().collect())
@@ -132,11 +133,11 @@ pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut variants = Vec::new();
     for (id, variant) in read::<Variant>(files, VARIANTS)? {
-        let invalid_file = |problem: String| invalid_file_error(VARIANTS, &id, &problem);
+        let invalid_file = |error| invalid_file_error(VARIANTS, &id, error);
         check_package(&variant.package, &fingerprint::packages(files)).map_err(invalid_file)?;
         if variant.only_raft.is_some() && variant.package != DEFAULT_PACKAGE {
             let package = &variant.package;
-            return Err(invalid_file(format!(
+            return Err(invalid_file(anyhow!(
                 "`only_raft` conflicts with the package {package}; remove one of them"
             )));
         }
@@ -146,8 +147,8 @@ pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
     Ok(variants)
 }
 
-pub(crate) fn invalid_file_error(folder: &str, id: &str, problem: &str) -> CliError {
-    CliError::usage(format!("{folder}/{id}.toml: {problem}"))
+pub(crate) fn invalid_file_error(folder: &str, id: &str, error: anyhow::Error) -> CliError {
+    CliError::usage(format!("{folder}/{id}.toml: {error:#}"))
 }
 
 /// Reads every TOML file in a folder, keyed by id.
@@ -161,11 +162,7 @@ pub(crate) fn read<T: DeserializeOwned>(
     for (id, bytes) in files.iter().filter_map(|(path, bytes)| Some((id(path)?, bytes))) {
         let parsed = toml_edit::de::from_slice(bytes);
         let parsed = parsed.map_err(|error| {
-            invalid_file_error(
-                folder,
-                &id,
-                &format!("cannot read the file: {}", error.to_string().trim_end()),
-            )
+            invalid_file_error(folder, &id, anyhow!("cannot read the file: {}", error.to_string().trim_end()))
         })?;
         items.insert(id, parsed);
     }
@@ -186,7 +183,7 @@ fn number(id: &str) -> Option<u32> {
 type Scenarios = BTreeMap<String, Vec<String>>;
 
 /// Rejects a mutant whose fields contradict each other or refer to something that does not exist.
-fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
+fn check(mutant: &Mutant, scenarios: &Scenarios) -> anyhow::Result<()> {
     check_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
     mutant.expect.iter().try_for_each(|name| check_expected(name, &scenarios[&mutant.package]))?;
     let problem = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
@@ -202,40 +199,38 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
         }
         _ => return Ok(()),
     };
-    Err(problem.to_owned())
+    bail!("{problem}")
 }
 
-fn check_package(package: &String, known_packages: &[String]) -> Result<(), String> {
+fn check_package(package: &String, known_packages: &[String]) -> anyhow::Result<()> {
     if known_packages.contains(package) {
         return Ok(());
     }
-    Err(format!(
+    bail!(
         "unknown package `{package}`, or it has no scenarios; packages with scenarios: {}",
         known_packages.join(" and ")
-    ))
+    )
 }
 
 /// Rejects a name that is neither a rule nor one of these scenarios.
-fn check_expected(expected: &str, scenarios: &[String]) -> Result<(), String> {
+fn check_expected(expected: &str, scenarios: &[String]) -> anyhow::Result<()> {
     let rules = tracecheck::rules().iter().map(|rule| rule.id);
     if rules.clone().any(|rule| rule == expected) || scenarios.iter().any(|name| name == expected) {
         return Ok(());
     }
     if expected.starts_with("lab") {
-        return Err(format!("in `expect`: {}", suggest::unknown_test(expected, scenarios)));
+        bail!("in `expect`: {}", suggest::unknown_test(expected, scenarios));
     }
-    Err(format!(
+    bail!(
         "unknown rule or scenario `{expected}` in `expect`; the rules are {}, and scenario names start with lab",
         labs::table::abbreviate_rules(rules)
-    ))
+    )
 }
 
 /// Returns the files that these edits change.
-pub(crate) fn edited_files(edits: &[Edit], sources: &Sources<'_>) -> Result<Vec<String>, String> {
+pub(crate) fn edited_files(edits: &[Edit], sources: &Sources<'_>) -> anyhow::Result<Vec<String>> {
     if edits.is_empty() {
-        return Err(
-            "at least one [[edit]] is required; otherwise the code is identical to the reference".to_owned()
-        );
+        bail!("at least one [[edit]] is required; otherwise the code is identical to the reference");
     }
     Ok(sources.apply(edits)?.into_keys().collect())
 }

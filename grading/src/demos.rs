@@ -7,6 +7,7 @@ use crate::cli::DemosArguments;
 use crate::corpus::{self, DEFAULT_PACKAGE};
 use crate::edit;
 use crate::update_status;
+use anyhow::Context;
 use labs::demo::{BugSource, STORIES, Story};
 use labs::error::CliError;
 use labs::run::Suite;
@@ -28,7 +29,7 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     let mut changed = Vec::new();
     for files in &STORIES {
         let script = root.join(DEMOS).join(format!("{}.script", files.name));
-        let mut record = |suites: &[Suite], script: &Path, side: &str| {
+        let mut record = |suites: &[Suite], script: &Path, side: &str| -> Result<(), CliError> {
             let file = format!("{}.{side}.jsonl", files.name);
             let trace = recording(suites, script, &folder.path().join(&file))?;
             let stored_path = root.join(DEMOS).join(&file);
@@ -49,9 +50,8 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
             BugSource::Mode(mode) => {
                 let unsafe_script = folder.path().join(format!("{}.script", files.name));
                 let text = files.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
-                std::fs::write(&unsafe_script, text).map_err(|error| {
-                    CliError::failed(format!("cannot write {}: {error}", unsafe_script.display()))
-                })?;
+                std::fs::write(&unsafe_script, text)
+                    .with_context(|| format!("cannot write {}", unsafe_script.display()))?;
                 record(&reference, &unsafe_script, "wrong")?;
                 continue;
             }

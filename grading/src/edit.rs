@@ -6,6 +6,7 @@
 //! stale edits cannot go unnoticed. Rejected: patches with context, which can apply in the wrong place; switches in the
 //! core, which students would see.
 
+use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
@@ -37,7 +38,7 @@ pub struct Edit {
 ///
 /// # Errors
 /// Returns an error for the first edit that does not apply; the message starts with its number.
-pub fn apply(edits: &[Edit], files: &Files) -> Result<BTreeMap<String, String>, String> {
+pub fn apply(edits: &[Edit], files: &Files) -> anyhow::Result<BTreeMap<String, String>> {
     Sources::parse(files)?.apply(edits)
 }
 
@@ -76,12 +77,12 @@ pub struct Sources<'a> {
 struct Source<'a> {
     text: &'a str,
     names: BTreeSet<&'a str>,
-    items: OnceLock<Result<Items, String>>,
+    items: OnceLock<anyhow::Result<Items>>,
 }
 
 impl Source<'_> {
-    fn items(&self, path: &str) -> Result<&Items, String> {
-        self.items.get_or_init(|| items(path, self.text)).as_ref().map_err(String::clone)
+    fn items(&self, path: &str) -> anyhow::Result<&Items> {
+        self.items.get_or_init(|| items(path, self.text)).as_ref().map_err(|error| anyhow!("{error:#}"))
     }
 }
 
@@ -93,25 +94,25 @@ impl<'a> Sources<'a> {
     ///
     /// # Errors
     /// Returns an error if a source file is not valid UTF-8.
-    pub fn parse(files: &'a Files) -> Result<Sources<'a>, String> {
+    pub fn parse(files: &'a Files) -> anyhow::Result<Sources<'a>> {
         let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
         let parsed = sources.map(|(path, bytes)| {
-            let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
+            let text = std::str::from_utf8(bytes).map_err(|_| anyhow!("{path} is not valid UTF-8"))?;
             Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
         });
-        parsed.collect::<Result<_, String>>().map(|by_path| Sources { by_path })
+        parsed.collect::<anyhow::Result<_>>().map(|by_path| Sources { by_path })
     }
 
     /// Like the [`apply`] function, but uses the already parsed sources.
     ///
     /// # Errors
     /// Returns an error for the first edit that does not apply.
-    pub fn apply(&self, edits: &[Edit]) -> Result<BTreeMap<String, String>, String> {
+    pub fn apply(&self, edits: &[Edit]) -> anyhow::Result<BTreeMap<String, String>> {
         let mut edited = BTreeMap::new();
         for (number, edit) in (1..).zip(edits) {
             let (path, text) = self
                 .apply_one(edit, &edited)
-                .map_err(|error| format!("edit {number}, in `{}`: {error}", edit.item))?;
+                .with_context(|| format!("edit {number}, in `{}`", edit.item))?;
             edited.insert(path, text);
         }
         Ok(edited)
@@ -123,22 +124,22 @@ impl<'a> Sources<'a> {
         &self,
         Edit { item, old, new }: &Edit,
         edited: &BTreeMap<String, String>,
-    ) -> Result<(String, String), String> {
+    ) -> anyhow::Result<(String, String)> {
         if let (Some((path, _)), true) = (self.by_path.get_key_value(item.as_str()), old.is_empty()) {
             return Ok(((*path).to_owned(), new.clone()));
         }
         let [old, new] = [old.trim(), new.trim()];
         let parsed = |key, text| {
             Fragment::parse(text)
-                .map_err(|_| format!("`{key}` is incomplete: brackets and quotes must be balanced"))
+                .map_err(|_| anyhow!("`{key}` is incomplete: brackets and quotes must be balanced"))
         };
         let fragment = parsed("old", old)?;
         let replacement = parsed("new", new)?;
         if fragment.tokens.is_empty() {
-            return Err("`old` is empty; set it to the code to be replaced".to_owned());
+            bail!("`old` is empty; set it to the code to be replaced");
         }
         if fragment == replacement {
-            return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
+            bail!("`new` is identical to `old`, so the edit has no effect");
         }
         let mut files = BTreeSet::new();
         let mut occurrences = Vec::new();
@@ -165,13 +166,13 @@ impl<'a> Sources<'a> {
             [(path, text, range)] => {
                 Ok(((*path).to_owned(), [&text[..range.start], new, &text[range.end..]].concat()))
             }
-            [] if files.is_empty() => Err(self.unknown_item_message(item)),
-            [] => Err(format!("`{old}` does not occur in this item; copy `old` again from {files}")),
-            several => Err(format!(
+            [] if files.is_empty() => bail!("{}", self.unknown_item_message(item)),
+            [] => bail!("`{old}` does not occur in this item; copy `old` again from {files}"),
+            several => bail!(
                 "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, from \
                  {files}",
                 several.len()
-            )),
+            ),
         }
     }
 
@@ -197,8 +198,8 @@ fn defined_names(text: &str) -> BTreeSet<&str> {
 }
 
 /// Returns the names and byte ranges of a file's items. A nested function belongs to the outer one.
-fn items(path: &str, text: &str) -> Result<Items, String> {
-    let file = mutants::parse(text).map_err(|error| format!("{path} is no longer valid Rust: {error}"))?;
+fn items(path: &str, text: &str) -> anyhow::Result<Items> {
+    let file = mutants::parse(text).with_context(|| format!("{path} is no longer valid Rust"))?;
     let mut definitions = Vec::new();
     collect(&file.items, &mut definitions);
     Ok(definitions)

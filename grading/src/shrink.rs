@@ -103,7 +103,7 @@ fn shrink_mutant(
     let started_at = Instant::now();
     let shrunk = match suite.binary.shrink(&scenario, seed, None) {
         Ok(shrunk) => shrunk,
-        Err(error) => return Ok(skipped(error.sentence)),
+        Err(error) => return Ok(skipped(error.message)),
     };
     let duration_ms = elapsed_ms(started_at);
     let plan = Schedule::from_shrunk(&shrunk, None).plan;

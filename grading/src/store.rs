@@ -43,7 +43,7 @@ pub fn read(files: &Files) -> Result<Vec<StoreMutant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let check = |(id, mutant): (String, StoreMutant)| match corpus::edited_files(&mutant.edits, &sources) {
         Ok(_) => Ok(StoreMutant { id, ..mutant }),
-        Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, &error)),
+        Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, error)),
     };
     corpus::read(files, FOLDER)?.into_iter().map(check).collect()
 }

@@ -1,6 +1,7 @@
 //! Tests [`attempt`] on a program that crashes, hangs and fails. This binary plays two roles: it is the test itself
 //! and, when started by the grader's runner, the program under test.
 
+use anyhow::bail;
 use grading::attempt::{self, Attempt, Limits};
 use grading::json_lines::{Finding, Observation, SkippedRuns};
 use labs::run::Suite;
@@ -23,7 +24,7 @@ fn main() -> ExitCode {
     scenario::main(&if program { scenarios() } else { vec![] }, tests)
 }
 
-fn test(name: &str, run: fn() -> Result<(), String>) -> scenario::ExtraTest {
+fn test(name: &str, run: fn() -> anyhow::Result<()>) -> scenario::ExtraTest {
     (name.to_owned(), Box::new(run))
 }
 
@@ -96,7 +97,7 @@ fn run_attempt(limits: Limits) -> Attempt {
 }
 
 /// A scenario that crashes or hangs does not affect the others, and is reported with its name and seed.
-fn a_crash_or_hang_does_not_affect_other_scenarios() -> Result<(), String> {
+fn a_crash_or_hang_does_not_affect_other_scenarios() -> anyhow::Result<()> {
     let limits = Limits { per_run: Duration::from_secs(3), total: Duration::from_secs(600), parallelism: 2 };
     let Attempt { findings, runs, skipped } = run_attempt(limits);
     let summarize =
@@ -112,14 +113,14 @@ fn a_crash_or_hang_does_not_affect_other_scenarios() -> Result<(), String> {
     assert_eq!(findings.iter().map(summarize).collect::<Vec<_>>(), expected);
     assert_eq!((runs, skipped), (5 + 2 + 4 + 1 + 1 + 5, None));
     let Observation::Died(message) = &findings[0].observation else {
-        return Err(format!("{:?}", findings[0]));
+        bail!("{:?}", findings[0]);
     };
     assert!(message.contains("right after lab2a_02_dies with seed 1"), "{message}");
     assert_eq!(findings[2].observation, Observation::NotJudged("no verdict within 3 s".to_owned()));
     Ok(())
 }
 
-fn the_total_time_limit_applies() -> Result<(), String> {
+fn the_total_time_limit_applies() -> anyhow::Result<()> {
     let Attempt { findings, runs, .. } =
         run_attempt(Limits { per_run: Duration::from_secs(60), total: Duration::ZERO, parallelism: 2 });
     assert_eq!((findings.len(), runs), (6, 0));
@@ -128,7 +129,7 @@ fn the_total_time_limit_applies() -> Result<(), String> {
 }
 
 /// After a few seeds, the remaining runs are skipped only if the findings are sufficient.
-fn sufficient_findings_skip_the_remaining_runs() -> Result<(), String> {
+fn sufficient_findings_skip_the_remaining_runs() -> anyhow::Result<()> {
     let limits = Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(600), parallelism: 2 };
     let mut suite = suite();
     suite.scenarios.retain(|scenario| !scenario.name.ends_with("hangs"));

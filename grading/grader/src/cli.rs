@@ -3,6 +3,7 @@
 use crate::delivery::cli::GradesArgument;
 use crate::grades::decisions::Verdict;
 use crate::sandbox::Level;
+use anyhow::{Context, anyhow};
 use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -169,9 +170,10 @@ pub struct ExamArguments {
 }
 
 /// Parses `STUDENT=MINUTES`, for example `alice=15`.
-fn parse_extra_time(text: &str) -> Result<(String, u32), String> {
-    let (student, minutes) = text.split_once('=').ok_or("expected STUDENT=MINUTES, for example alice=15")?;
-    let minutes = minutes.trim().parse().map_err(|_| format!("invalid number of minutes `{minutes}`"))?;
+fn parse_extra_time(text: &str) -> anyhow::Result<(String, u32)> {
+    let (student, minutes) =
+        text.split_once('=').context("expected STUDENT=MINUTES, for example alice=15")?;
+    let minutes = minutes.trim().parse().map_err(|_| anyhow!("invalid number of minutes `{minutes}`"))?;
     Ok((student.trim().to_owned(), minutes))
 }
 

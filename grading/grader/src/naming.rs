@@ -6,6 +6,7 @@
 //!   names. Comparing only letters and digits would confuse them. Names that are merely similar are flagged for the
 //!   instructor to resolve.
 
+use anyhow::bail;
 use std::path::{Path, PathBuf};
 use unicase::UniCase;
 use unicode_normalization::UnicodeNormalization;
@@ -26,7 +27,7 @@ pub(crate) fn fuzzy_key(text: &str) -> String {
 ///
 /// # Errors
 /// Returns an error if several files match. The message asks the user to delete all but one.
-pub(crate) fn find_file(folder: &Path, name: &str) -> Result<Option<PathBuf>, String> {
+pub(crate) fn find_file(folder: &Path, name: &str) -> anyhow::Result<Option<PathBuf>> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let is_selected = |path: &PathBuf| {
         path.file_name().is_some_and(|other| other.eq_ignore_ascii_case(name)) && path.is_file()
@@ -41,11 +42,11 @@ pub(crate) fn find_file(folder: &Path, name: &str) -> Result<Option<PathBuf>, St
                 .iter()
                 .map(|path| path.file_name().unwrap_or_default().to_string_lossy().into())
                 .collect();
-            Err(format!(
+            bail!(
                 "{name} is ambiguous: {} contains {}. Delete all but one",
                 folder.display(),
                 names.join(" and ")
-            ))
+            )
         }
     }
 }

@@ -322,7 +322,7 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
     (conditions.seeds.secret, conditions.solved) = (true, Some("lab1".to_owned()));
     let graded = [alice];
     let error =
-        last_released_part(&[], &graded).expect_err("open seeds must not replace final grades").sentence;
+        last_released_part(&[], &graded).expect_err("open seeds must not replace final grades").message;
     assert!(error.contains("final grades for lab2a") && error.contains("Add --final"), "{error}");
     assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(None));
     assert_eq!(last_released_part(&["--final"], &graded), Ok(Some("lab1".to_owned())));

@@ -27,7 +27,7 @@ fn team() -> (tempfile::TempDir, grader::grades::store::Store) {
 
 #[test]
 fn reports_changed_points_with_totals_and_reasons() {
-    let (folder, store) = team();
+    let (_folder, store) = team();
     assert!(
         summary::load_previous(&store).expect("the data is readable").is_empty(),
         "no grades were written yet"
@@ -78,7 +78,7 @@ fn grades_of_an_earlier_version_can_be_compared() {
 
 #[test]
 fn a_late_submission_without_a_penalty_is_not_a_change() {
-    let (folder, store) = store(&[student("ana", [Status::Passed; 2], "")]);
+    let (_folder, store) = store(&[student("ana", [Status::Passed; 2], "")]);
     let late = BTreeMap::from([("lab2a".to_owned(), Some(3_600))]);
     save_members(&store, &[Member { late, ..member("ana", "ana") }]);
     let rubric = Rubric { late: Some("20% a day".parse().expect("a rule")), ..Rubric::default() };

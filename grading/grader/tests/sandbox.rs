@@ -1,6 +1,6 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
 
-use crate::support::{temp_dir, write_file};
+use crate::support::{error_message, temp_dir, write_file};
 use grader::runner::submission::start_judge;
 use grader::runner::toolchain::Toolchain;
 use grader::runner::workshop::{Product, Workshop};
@@ -20,7 +20,8 @@ const GRADE: &str = env!("CARGO_BIN_EXE_grade");
 /// Returns both sandboxes.
 fn sandboxes() -> [Sandbox; 2] {
     [Level::Full, Level::Contained].map(|level| {
-        Sandbox::at(level).unwrap_or_else(|error| testkit::missing(format!("no sandbox `{level}`: {error}")))
+        Sandbox::at(level)
+            .unwrap_or_else(|error| testkit::missing(format!("no sandbox `{level}`: {error:#}")))
     })
 }
 
@@ -59,10 +60,10 @@ fn chroot_without_landlock() -> Sandbox {
     let missing = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
     let filter = SeccompFilter::new(calls, SeccompAction::Allow, missing, arch).expect("a valid filter");
     seccompiler::apply_filter(&BpfProgram::try_from(filter).expect("a valid filter")).expect("seccomp works");
-    let error = Sandbox::at(Level::Contained).expect_err("Landlock is missing");
+    let error = error_message(Sandbox::at(Level::Contained));
     assert!(error.contains("--sandbox chroot"), "{error}");
     Sandbox::at(Level::Chroot)
-        .unwrap_or_else(|error| testkit::missing(format!("no sandbox `chroot`: {error}")))
+        .unwrap_or_else(|error| testkit::missing(format!("no sandbox `chroot`: {error:#}")))
 }
 
 pub(crate) fn every_protection_works_without_landlock() {

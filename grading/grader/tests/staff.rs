@@ -50,7 +50,7 @@ fn commands_find_students_by_name_and_whole_groups() {
         assert_eq!(find_ids(name).as_deref(), Ok(ids), "{name}");
     }
     for both in ["Ana Sample", "sample"] {
-        let error = find_ids(both).expect_err("the name is ambiguous").sentence;
+        let error = find_ids(both).expect_err("the name is ambiguous").message;
         assert_eq!(
             error,
             format!(
@@ -154,7 +154,7 @@ fn held_submissions_are_not_zero_before_a_decision() {
     assert!(text(&folder, "reports/bob.html").contains("no points: nothing is in it"));
     assert!(!text(&folder, "class.html").contains("not fully graded"));
     let error = on_result(&["alice", "zero"]).expect_err("alice has no open results");
-    assert!(error.sentence.contains("alice has no results awaiting a decision"), "{error}");
+    assert!(error.message.contains("alice has no results awaiting a decision"), "{error}");
     // The decision still applies after another run with the same files. Different files need a new review.
     store.save(&broken).expect("the folder is writable");
     assert_eq!(points().ungraded, 0.0);

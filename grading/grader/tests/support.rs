@@ -13,6 +13,13 @@ pub(crate) fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir().expect("the folder is writable")
 }
 
+/// Returns the message of an error, with its causes, as the grader prints it.
+#[track_caller]
+pub(crate) fn error_message<T>(result: anyhow::Result<T>) -> String {
+    let Err(error) = result else { panic!("expected an error") };
+    format!("{error:#}")
+}
+
 /// Writes a file, and creates its folders.
 pub(crate) fn write_file(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) {
     let folder = path.as_ref().parent().expect("every path has a parent");

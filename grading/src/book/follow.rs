@@ -3,6 +3,7 @@
 
 use super::BOOK;
 use crate::bench::Course;
+use anyhow::{Context, bail};
 use labs::error::CliError;
 use labs::files::Files;
 use mutants::tree::Tree;
@@ -32,7 +33,7 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
     let tree = Tree::open(&course.workspace.root, &course.files)?;
     tree.touch_all()?;
     for (line, step) in &steps {
-        execute(&tree, step).map_err(|error| CliError::failed(format!("{page}:{line}: {error}")))?;
+        execute(&tree, step).with_context(|| format!("{page}:{line}"))?;
     }
     println!("All {} steps in {page} succeeded.", steps.len());
     Ok(ExitCode::SUCCESS)
@@ -43,12 +44,11 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error for the first change that no longer applies, with its line number.
-pub fn check_changes_apply(files: &Files) -> Result<(), String> {
+pub fn check_changes_apply(files: &Files) -> anyhow::Result<()> {
     let page = format!("{BOOK}instructors/extend.md");
     let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let steps = steps(&text);
-    let folder =
-        tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+    let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
     let changed = |step: &Step<'_>| match step {
         Step::Apply(patch) => {
             let paths = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));
@@ -67,7 +67,7 @@ pub fn check_changes_apply(files: &Files) -> Result<(), String> {
             Step::Apply(patch) => apply(folder.path(), patch),
             Step::Run(_) => Ok(()),
         };
-        result.map_err(|error| format!("{page}:{line}: {error}"))?;
+        result.with_context(|| format!("{page}:{line}"))?;
     }
     Ok(())
 }
@@ -97,7 +97,7 @@ fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
     steps
 }
 
-fn execute(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
+fn execute(tree: &Tree<'_>, step: &Step<'_>) -> anyhow::Result<()> {
     match step {
         Step::Write { path, text } => write(tree.root(), path, text.as_bytes()),
         Step::Apply(patch) => apply(tree.root(), patch),
@@ -105,34 +105,30 @@ fn execute(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
     }
 }
 
-fn write(root: &Path, path: &str, bytes: &[u8]) -> Result<(), String> {
+fn write(root: &Path, path: &str, bytes: &[u8]) -> anyhow::Result<()> {
     let path = root.join(path);
     let folder = path.parent().unwrap_or(root);
     let result = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, bytes));
-    result.map_err(|error| format!("cannot write {}: {error}", path.display()))
+    result.with_context(|| format!("cannot write {}", path.display()))
 }
 
-fn apply(root: &Path, patch: &str) -> Result<(), String> {
+fn apply(root: &Path, patch: &str) -> anyhow::Result<()> {
     let mut git = Command::new("git");
     // The copy is inside a checkout that ignores it. Without this variable, git would apply nothing and still report
     // success.
     git.args(["apply", "-"]).current_dir(root).env("GIT_CEILING_DIRECTORIES", root.parent().unwrap_or(root));
-    let mut git = git
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(|error| format!("cannot start git: {error}"))?;
-    let mut input = git.stdin.take().ok_or("cannot write to git's standard input")?;
-    input.write_all(patch.as_bytes()).map_err(|error| format!("cannot pass the patch to git: {error}"))?;
+    let mut git = git.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().context("cannot start git")?;
+    let mut input = git.stdin.take().context("cannot write to git's standard input")?;
+    input.write_all(patch.as_bytes()).context("cannot pass the patch to git")?;
     drop(input);
-    let output = git.wait_with_output().map_err(|error| format!("cannot read git's output: {error}"))?;
+    let output = git.wait_with_output().context("cannot read git's output")?;
     match output.status.success() {
         true => Ok(()),
-        false => Err(format!("this change no longer applies:\n{}", String::from_utf8_lossy(&output.stderr))),
+        false => bail!("this change no longer applies:\n{}", String::from_utf8_lossy(&output.stderr)),
     }
 }
 
-fn run(tree: &Tree<'_>, command: &str) -> Result<(), String> {
+fn run(tree: &Tree<'_>, command: &str) -> anyhow::Result<()> {
     eprintln!("  {command}");
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).current_dir(tree.root()).stdin(Stdio::null());
@@ -140,16 +136,16 @@ fn run(tree: &Tree<'_>, command: &str) -> Result<(), String> {
     if let Some(target) = tree.target() {
         shell.env("CARGO_TARGET_DIR", target);
     }
-    let output = shell.output().map_err(|error| format!("cannot start a shell: {error}"))?;
+    let output = shell.output().context("cannot start a shell")?;
     let printed = String::from_utf8_lossy(&output.stdout);
     let mut tests = printed.lines().filter(|line| line.starts_with("running ")).peekable();
     if tests.peek().is_some() && tests.all(|line| line.starts_with("running 0 ")) {
-        return Err(format!("`{command}` runs no tests"));
+        bail!("`{command}` runs no tests");
     }
     if output.status.success() {
         return Ok(());
     }
     let text =
         [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    Err(format!("`{command}` failed:\n{}", text.trim_end()))
+    bail!("`{command}` failed:\n{}", text.trim_end())
 }

@@ -8,6 +8,7 @@
 use super::BOOK;
 use super::tables::tests;
 use crate::corpus::DEFAULT_PACKAGE;
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
@@ -156,9 +157,7 @@ fn passing_tests(
 ) -> Result<BTreeSet<String>, CliError> {
     let mut tests = Command::new(program);
     tests.arg(part).current_dir(folder).env(DISABLED_FUNCTIONS_VAR, disabled).stderr(Stdio::null());
-    let output = tests
-        .output()
-        .map_err(|error| CliError::failed(format!("cannot start the test program: {error}")))?;
+    let output = tests.output().context("cannot start the test program")?;
     let text = String::from_utf8_lossy(&output.stdout);
     let passed = text.lines().filter_map(|line| line.strip_prefix("test ")?.strip_suffix("... ok"));
     Ok(passed.map(|name| name.trim().to_owned()).collect())

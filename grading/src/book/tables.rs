@@ -1,5 +1,6 @@
 //! Tables of tests, points and rules for the books, read from the sources.
 
+use anyhow::bail;
 use labs::files::Files;
 use std::fmt::Write;
 
@@ -18,7 +19,7 @@ pub struct Test {
 ///
 /// # Errors
 /// Returns an error if the table is unknown or would be empty.
-pub fn table(block_name: &str, files: &Files) -> Result<String, String> {
+pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
     let mut out = String::new();
     let rows = match block_name.split_once(' ') {
         None if block_name == "points" => {
@@ -41,9 +42,7 @@ pub fn table(block_name: &str, files: &Files) -> Result<String, String> {
         _ => Vec::new(),
     };
     if rows.is_empty() {
-        return Err(format!(
-            "unknown table `{block_name}`; expected a part or the first letter of a rule ID"
-        ));
+        bail!("unknown table `{block_name}`; expected a part or the first letter of a rule ID");
     }
     for row in rows {
         let _ = writeln!(out, "{row}");

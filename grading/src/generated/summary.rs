@@ -2,6 +2,7 @@
 //!
 //! `cargo kit page --generated FILE` computes it from the output of `cargo kit generated --format json`.
 
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::git::Git;
@@ -84,8 +85,7 @@ impl Summary {
         let mut summary = Summary::load(&stored.into_iter().collect())?;
         summary.parts.extend(parts);
         let text = serde_json::to_string_pretty(&summary).unwrap_or_default() + "\n";
-        std::fs::write(root.join(PATH), text)
-            .map_err(|error| CliError::failed(format!("cannot write {PATH}: {error}")))?;
+        std::fs::write(root.join(PATH), text).with_context(|| format!("cannot write {PATH}"))?;
         Ok(summary)
     }
 

@@ -4,6 +4,7 @@
 //! mutant, or a rule always fails first and the expectation is useless.
 
 use crate::json_lines::{Finding, Line};
+use anyhow::anyhow;
 use labs::error::CliError;
 use labs::files::Files;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
@@ -42,7 +43,7 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
-pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
+pub fn untriggered_messages(files: &Files, reports: &[String]) -> anyhow::Result<(usize, Vec<String>)> {
     let mut count = 0;
     let mut untriggered = Vec::new();
     let scenarios = |path: &str| {
@@ -53,7 +54,7 @@ pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize,
     for (path, source) in files.iter().filter(|(path, _)| scenarios(path) && !KIT_ONLY.contains(&&***path)) {
         let source: TokenStream = String::from_utf8_lossy(source)
             .parse()
-            .map_err(|error| format!("{path} is not valid Rust: {error}"))?;
+            .map_err(|error| anyhow!("{path} is not valid Rust: {error}"))?;
         let mut messages = Vec::new();
         collect(source, &mut messages);
         count += messages.len();

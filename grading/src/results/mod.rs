@@ -10,6 +10,7 @@ pub mod import;
 
 use crate::corpus::{MUTANTS, Mutant, VARIANTS, Variant};
 use crate::json_lines::{Finding, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::git::Git;
@@ -240,7 +241,7 @@ pub fn save(root: &Path, results_by_package: &ResultsByPackage) -> Result<(), Cl
     for (package, results) in results_by_package {
         let path = folder.join(format!("{package}.json"));
         let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, results.to_json()));
-        result.map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))?;
+        result.with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
 }

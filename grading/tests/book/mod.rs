@@ -31,7 +31,7 @@ fn assert_no_problems(problems: &[String]) {
 /// The gate runs every step of the extension guide; this test is a quick check that code changes have not broken it.
 #[test]
 fn diffs_in_the_extension_guide_apply() {
-    assert_eq!(book::check_changes_apply(&files()), Ok(()));
+    book::check_changes_apply(&files()).unwrap_or_else(|error| panic!("{error:#}"));
 }
 
 /// Everything that a name in the books can refer to.

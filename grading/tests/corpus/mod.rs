@@ -89,8 +89,8 @@ fn invalid_mutants_are_rejected() {
         let files = workspace(&[("grading/mutants/01-x.toml", source.clone())]);
         let error = corpus::mutants(&files).expect_err(&source);
         assert_eq!(error.code, 2, "{error}");
-        assert!(error.sentence.starts_with("grading/mutants/01-x.toml: "), "{error}");
-        assert!(error.sentence.contains(expected), "{expected}\n{error}");
+        assert!(error.message.starts_with("grading/mutants/01-x.toml: "), "{error}");
+        assert!(error.message.contains(expected), "{expected}\n{error}");
     }
 }
 
@@ -106,7 +106,7 @@ fn invalid_file_names_are_rejected() {
         let paths: Vec<String> = names.iter().map(|name| format!("{MUTANTS}/{name}.toml")).collect();
         let sources: Vec<(&str, String)> = paths.iter().map(|path| (path.as_str(), source.clone())).collect();
         let error = corpus::mutants(&workspace(&sources)).expect_err(expected);
-        assert!(error.code == 2 && error.sentence.contains(expected), "{expected}\n{error}");
+        assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
 }
 
@@ -123,7 +123,7 @@ fn variants_require_a_justification() {
         let files = workspace(&[("grading/variants/x.toml", source.to_owned() + &valid_edit())]);
         let error = corpus::variants(&files).expect_err(source);
         assert!(
-            error.sentence.starts_with(&format!("{VARIANTS}/x.toml: ")) && error.sentence.contains(expected),
+            error.message.starts_with(&format!("{VARIANTS}/x.toml: ")) && error.message.contains(expected),
             "{error}"
         );
     }
@@ -147,7 +147,7 @@ fn mutants_are_selected_by_name_or_number() {
         ("", "unknown mutant ``; valid names range from 01-votes-twice to 100-old-install"),
     ] {
         let error = select(name).expect_err(name);
-        assert_eq!((error.code, error.sentence.as_str()), (2, expected));
+        assert_eq!((error.code, error.message.as_str()), (2, expected));
     }
 }
 

@@ -36,7 +36,7 @@ fn edit(item: &str, old: &str, new: &str) -> Edit {
 }
 
 /// Returns `CORE` after the edit.
-fn edited(item: &str, old: &str, new: &str) -> Result<String, String> {
+fn edited(item: &str, old: &str, new: &str) -> anyhow::Result<String> {
     let mut texts = edit::apply(&[edit(item, old, new)], &files(&[("raft/src/core.rs", CORE)]))?;
     Ok(texts.remove("raft/src/core.rs").expect("it is the only file"))
 }
@@ -52,7 +52,7 @@ fn an_edit_changes_its_fragment_and_nothing_else() {
         ("Log::last", "0", "1", "{ 0 }", "{ 1 }"),
         ("on_vote", "{}", "{ on_vote() }", "fn on_vote() {}", "fn on_vote() { on_vote() }"),
     ] {
-        assert_eq!(edited(item, old, new), Ok(CORE.replacen(before, after, 1)), "{item}: {old}");
+        assert_eq!(edited(item, old, new).expect(item), CORE.replacen(before, after, 1), "{item}: {old}");
     }
 }
 
@@ -69,9 +69,9 @@ fn edits_apply_after_a_byte_order_mark_or_shebang() {
 #[test]
 fn an_edit_may_replace_a_whole_file() {
     let source = "fn other() {}\n";
-    assert_eq!(edited("raft/src/core.rs", "", source).as_deref(), Ok(source));
+    assert_eq!(edited("raft/src/core.rs", "", source).expect("the edit applies"), source);
     // Unless it targets a whole file, an edit must specify what it replaces.
-    let error = edited("Core::on_vote", "", source).expect_err("`old` is required");
+    let error = format!("{:#}", edited("Core::on_vote", "", source).expect_err("`old` is required"));
     assert!(error.contains("`old` is empty"), "{error}");
 }
 
@@ -84,7 +84,10 @@ fn an_edit_finds_its_function_in_any_file() {
         assert!(texts.keys().eq([path]), "{texts:?}");
     }
     let message = edit::apply(&[edit("Core", "Option", "")], &workspace_with("raft/tests/labs/main.rs"));
-    assert!(message.is_err_and(|error| error.contains("has this name")), "tests are not edited");
+    assert!(
+        message.is_err_and(|error| format!("{error:#}").contains("has this name")),
+        "tests are not edited"
+    );
 }
 
 #[test]
@@ -123,18 +126,20 @@ fn invalid_edits_are_rejected() {
         ("Core::on_vote", " // free", "", "`old` is empty; set it to the code to be replaced"),
         ("Core::on_vote", "args . term", "args.term", "`new` is identical to `old`"),
     ] {
-        let error = edited(item, old, new).expect_err(expected);
+        let error = format!("{:#}", edited(item, old, new).expect_err(expected));
         assert!(error.contains(expected), "{expected}\n{error}");
     }
 }
 
 /// A seeded random number generator.
-struct Rng(u64);
+struct Rng {
+    state: u64,
+}
 
 impl Rng {
     fn below(&mut self, limit: usize) -> usize {
-        self.0 = xxh3_64(&self.0.to_le_bytes());
-        (self.0 % limit as u64) as usize
+        self.state = xxh3_64(&self.state.to_le_bytes());
+        (self.state % limit as u64) as usize
     }
 
     fn calls(&mut self, max_calls: usize) -> Vec<String> {
@@ -166,7 +171,7 @@ fn normalize(text: &str) -> String {
 fn layout_does_not_matter() {
     let mut replaced = 0;
     for seed in 0..500 {
-        let mut rng = Rng(seed);
+        let mut rng = Rng { state: seed };
         let body = rng.calls(6);
         let fragment = rng.calls(2);
         let source = format!("fn main() {{ {} }}", rng.random_layout(&body));
@@ -187,10 +192,16 @@ fn layout_does_not_matter() {
                 replaced += 1;
             }
             (Err(error), []) => {
-                assert!(error.contains("does not occur in this item"), "seed {seed}: {error}")
+                assert!(
+                    format!("{error:#}").contains("does not occur in this item"),
+                    "seed {seed}: {error:#}"
+                )
             }
             (Err(error), several) if several.len() > 1 => {
-                assert!(error.contains(&format!("occurs {} times", several.len())), "seed {seed}: {error}");
+                assert!(
+                    format!("{error:#}").contains(&format!("occurs {} times", several.len())),
+                    "seed {seed}: {error:#}"
+                );
             }
             (result, positions) => panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}"),
         }

@@ -8,14 +8,16 @@ use syn::{Item, UseTree};
 
 /// What a file uses from its own crate: the first two path segments after `crate::`.
 #[derive(Default)]
-struct Imports(BTreeSet<(String, String)>);
+struct Imports {
+    paths: BTreeSet<(String, String)>,
+}
 
 impl Imports {
     /// Records what a `use` tree imports from the crate's root.
     fn record_use_tree(&mut self, tree: &UseTree, first: Option<&str>) {
         let mut note = |word: &syn::Ident| {
             let word = word.to_string();
-            self.0.insert(first.map_or((word.clone(), String::new()), |first| (first.to_owned(), word)));
+            self.paths.insert(first.map_or((word.clone(), String::new()), |first| (first.to_owned(), word)));
         };
         match tree {
             UseTree::Path(path) if first.is_none() => {
@@ -26,7 +28,7 @@ impl Imports {
             UseTree::Rename(name) => note(&name.ident),
             UseTree::Group(group) => group.items.iter().for_each(|tree| self.record_use_tree(tree, first)),
             // A glob import names no item, and its module has already been recorded.
-            UseTree::Glob(_) => self.0.extend(first.map(|first| (first.to_owned(), String::new()))),
+            UseTree::Glob(_) => self.paths.extend(first.map(|first| (first.to_owned(), String::new()))),
         }
     }
 }
@@ -45,7 +47,7 @@ impl<'a> Visit<'a> for Imports {
         if let [root, first, rest @ ..] = &words[..]
             && root == "crate"
         {
-            self.0.insert((first.clone(), rest.first().cloned().unwrap_or_default()));
+            self.paths.insert((first.clone(), rest.first().cloned().unwrap_or_default()));
         }
         visit::visit_path(self, path);
     }
@@ -59,7 +61,7 @@ fn reexports(root: &syn::File) -> BTreeMap<String, String> {
             names.record_use_tree(&item.tree, None);
         }
     }
-    names.0.into_iter().map(|(module, name)| (name, module)).collect()
+    names.paths.into_iter().map(|(module, name)| (name, module)).collect()
 }
 
 /// Returns the modules that each module uses.
@@ -94,7 +96,7 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
         let mut names = Imports::default();
         names.visit_file(&read(path));
         let current = module(path);
-        for (first, second) in names.0 {
+        for (first, second) in names.paths {
             let first = qualified(&first, &second);
             let used = if modules.contains(&first) { Some(&first) } else { reexported.get(&first) };
             uses.entry(current.clone())

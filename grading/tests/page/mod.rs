@@ -203,7 +203,7 @@ fn unrelated_files_are_rejected() {
     ] {
         let (_folder, file) = file(&text);
         let error = import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
-        assert!(error.code == 2 && error.sentence.contains(expected), "{expected}\n{error}");
+        assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
     for (text, expected) in [
         (soak(1, "lab2a_01_first_leader"), "it was written by a different version"),
@@ -212,7 +212,7 @@ fn unrelated_files_are_rejected() {
     ] {
         let (_folder, file) = file(&text);
         let error = import::soak(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
-        assert!(error.code == 2 && error.sentence.contains(expected), "{expected}\n{error}");
+        assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
 }
 

@@ -14,6 +14,7 @@ use crate::grades::summary;
 use crate::naming;
 use crate::people;
 use crate::runner::session::Options;
+use anyhow::Context;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -33,7 +34,7 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let grades = files::read(&store.path, paths).map_err(CliError::failed)?;
     let path = &arguments.file;
     write(path, &[("grades", &grades), ("kit", &kit)])
-        .map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))?;
+        .with_context(|| format!("cannot write {}", path.display()))?;
     say!(
         "{} contains the grades, the submissions and the kit. Do not share it: kit/ includes the solution.",
         path.display()
@@ -76,8 +77,7 @@ fn unpack(file: &Path, folder: &Path) -> Result<Store, CliError> {
 /// not modified.
 pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
-    let folder = tempfile::tempdir()
-        .map_err(|error| CliError::failed(format!("cannot create a temporary folder: {error}")))?;
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let old = if class.is_dir() { Store::open(class)? } else { unpack(class, folder.path())? };
     if old.path.canonicalize().is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new)) {
         return Err(CliError::usage(

@@ -7,6 +7,7 @@ use crate::cli::ExampleArguments;
 use crate::disk::ensure_empty;
 use crate::planted_bugs::PLANTED_BUGS;
 use crate::runner::kit::Kit;
+use anyhow::bail;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::process::ExitCode;
@@ -41,7 +42,7 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if a planted bug no longer applies to the solution.
-pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
+pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
     let stubs = kit.stubs();
     let half = kit.student_files.position(HALF_SOLVED_PART)?;
     let mut half_done = stubs.clone();
@@ -56,9 +57,7 @@ pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
     for &(name, path, old, new) in PLANTED_BUGS {
         let text = kit.reference.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         if text.matches(old).count() != 1 {
-            return Err(format!(
-                "the example {name} replaces `{old}`, which must occur exactly once in {path}"
-            ));
+            bail!("the example {name} replaces `{old}`, which must occur exactly once in {path}");
         }
         let mut files = kit.reference.clone();
         files.insert(path.to_owned(), text.replacen(old, new, 1).into_bytes());

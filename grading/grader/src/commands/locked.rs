@@ -3,6 +3,7 @@
 //! instructor's privileges.
 
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::targets::RESULTS_DIR_VAR;
 use std::ffi::OsString;
@@ -127,8 +128,6 @@ pub fn cargo_config(judge: &Path) -> Result<String, CliError> {
 }
 
 fn current_exe_path() -> Result<String, CliError> {
-    let executable = std::env::current_exe().map_err(|error| {
-        CliError::failed(format!("cannot determine the path of this executable: {error}"))
-    })?;
+    let executable = std::env::current_exe().context("cannot determine the path of this executable")?;
     Ok(executable.to_string_lossy().into_owned())
 }

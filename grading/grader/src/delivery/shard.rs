@@ -1,5 +1,6 @@
 //! Sharding: the subset of a class that one machine grades.
 
+use anyhow::bail;
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -14,16 +15,16 @@ pub struct Shard {
 }
 
 impl FromStr for Shard {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<Shard, String> {
+    fn from_str(text: &str) -> anyhow::Result<Shard> {
         let numbers = text
             .split_once('/')
             .and_then(|(number, total)| Some((number.parse().ok()?, total.parse().ok()?)));
         match numbers {
             Some((number, total)) if (1..=total).contains(&number) => Ok(Shard { number, total }),
-            Some((0, total)) => Err(format!("machines are numbered from 1; the first one is 1/{total}")),
-            _ => Err("expected I/N, for example 2/8 for the second of eight machines".to_owned()),
+            Some((0, total)) => bail!("machines are numbered from 1; the first one is 1/{total}"),
+            _ => bail!("expected I/N, for example 2/8 for the second of eight machines"),
         }
     }
 }

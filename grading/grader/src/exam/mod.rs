@@ -8,7 +8,7 @@ use crate::cli::ExamArguments;
 use crate::commands::show;
 use crate::grades::store::Store;
 use crate::intake::CRATES;
-use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, error_message, student_seed, submitted_rows};
+use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, command_error, student_seed, submitted_rows};
 use labs::error::CliError;
 use labs::targets;
 use std::collections::BTreeMap;
@@ -123,7 +123,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     }
     say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
     for (id, reason) in with_solution {
-        say!("{id} gets the course's solution: {reason}");
+        say!("{id} gets the course's solution: {reason:#}");
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -174,7 +174,7 @@ fn plant_bug(
     part: &str,
     folder: &Path,
     seed: u64,
-) -> Result<Result<String, String>, CliError> {
+) -> Result<anyhow::Result<String>, CliError> {
     let folder = folder.to_string_lossy();
     let seed = seed.to_string();
     let plant_output = generator.run(
@@ -183,7 +183,7 @@ fn plant_bug(
         checkout,
     )?;
     if !plant_output.status.success() {
-        return Ok(Err(error_message(&plant_output).unwrap_or_else(|| "no bug could be planted".to_owned())));
+        return Ok(Err(command_error(&plant_output, "no bug could be planted")));
     }
     let reveal_output = generator.run("hunt", &[part, "--reveal"], checkout)?;
     Ok(Ok(String::from_utf8_lossy(&reveal_output.stdout).into_owned()))

@@ -66,7 +66,7 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
             .chain([note(row)]);
         table.write_record(cells).map_err(write_error)?;
     }
-    let table = table.into_inner().map_err(|error| CliError::failed(error.to_string()))?;
+    let table = table.into_inner().map_err(CliError::failed)?;
     Ok([&b"\xef\xbb\xbf"[..], &table].concat())
 }
 

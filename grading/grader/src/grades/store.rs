@@ -203,8 +203,7 @@ impl Store {
     /// # Errors
     /// Returns an error if it cannot be written.
     pub fn write_json(&self, path: &Path, value: &impl Serialize) -> Result<(), CliError> {
-        let text =
-            serde_json::to_string_pretty(value).map_err(|error| CliError::failed(error.to_string()))?;
+        let text = serde_json::to_string_pretty(value).map_err(CliError::failed)?;
         self.write(path, format!("{text}\n").as_bytes())
     }
 }

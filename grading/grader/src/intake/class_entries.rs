@@ -4,6 +4,7 @@ use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::folder::{Folder, Kind};
 use super::input::Input;
 use super::{Location, Piece, names, platforms, tar_archive};
+use anyhow::{Context, anyhow, bail};
 use flate2::read::MultiGzDecoder;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader};
@@ -63,18 +64,18 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
 ///
 /// An archive that may come from a student is as untrusted as any submission. Only zip archives are opened in this
 /// case, because platforms export no other format.
-pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> Result<Option<Vec<Entry>>, String> {
+pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Option<Vec<Entry>>> {
     let display_path = path.display();
-    let io_error = |error: &dyn std::fmt::Display| format!("cannot read {display_path}: {error}");
+    let io_error = |error: &dyn std::fmt::Display| anyhow!("cannot read {display_path}: {error}");
     let input = std::fs::File::open(path).and_then(Input::new).map_err(|error| io_error(&error))?;
     let pieces = match archives::detect_format(
         &input.read_prefix(HEADER_BYTES).map_err(|error| io_error(&error))?,
     ) {
         None => return Ok(None),
         Some(ArchiveFormat::Unsupported(format)) => {
-            return Err(format!(
+            bail!(
                 "{display_path} is {format}, which is not supported. Extract it and pass the folder instead"
-            ));
+            );
         }
         Some(ArchiveFormat::Zip) => {
             let archive = Arc::new(input.unzip(!is_untrusted).map_err(|error| io_error(&error))?);
@@ -89,7 +90,7 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> Result<Option<Vec<E
         Some(ArchiveFormat::Gzip) => {
             let mut unpacked = MultiGzDecoder::new(BufReader::new(input));
             let copy = Input::copy_of(&mut unpacked, MAX_CLASS_BYTES).map_err(|error| io_error(&error))?;
-            let copy = copy.ok_or_else(|| {
+            let copy = copy.with_context(|| {
                 format!("{display_path} is too large. Extract it and pass the folder instead")
             })?;
             in_tar(&copy).map_err(|error| io_error(&error))?

@@ -7,6 +7,7 @@ use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
 use super::{Location, Piece, Platform, Submission, TimeSource, folder, gradescope, repository};
 use crate::naming::normalize;
+use anyhow::{Context, anyhow, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::Path;
@@ -24,15 +25,15 @@ pub struct ClassContents {
 ///
 /// # Errors
 /// Returns an error if the class cannot be read or contains no submission.
-pub fn find(class: &Path) -> Result<ClassContents, String> {
+pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
     let display_path = class.display();
-    let io_error = |error: io::Error| format!("cannot read {display_path}: {error}");
+    let io_error = |error: io::Error| anyhow!("cannot read {display_path}: {error}");
     let mut notes = Vec::new();
     let is_folder = std::fs::metadata(class).map_err(io_error)?.is_dir();
     let entries = if is_folder {
         class_entries::in_folder(class, &mut notes).map_err(io_error)?
     } else {
-        class_entries::in_archive(class, false)?.ok_or_else(|| {
+        class_entries::in_archive(class, false)?.with_context(|| {
             format!(
                 "{display_path} is neither a folder nor an archive. Specify the folder that contains the submissions"
             )
@@ -44,10 +45,10 @@ pub fn find(class: &Path) -> Result<ClassContents, String> {
     let mut contents = collect_submissions(class, class_entries::unwrap_class(entries), notes);
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
-        return Err(format!(
+        bail!(
             "no submissions found in {display_path}. It must contain a folder, an archive or a repository for each \
              student.{first_note}"
-        ));
+        );
     }
     contents.submissions.sort_by(|left, right| left.id.cmp(&right.id));
     Ok(contents)

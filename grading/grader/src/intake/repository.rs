@@ -10,6 +10,7 @@
 use super::collect::{Anomaly, Collector, Handling};
 use super::folder::{Folder, Kind};
 use super::{SubmissionTime, TimeSource};
+use anyhow::{Context, anyhow, bail, ensure};
 use jiff::Timestamp;
 use labs::student_files::StudentFiles;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -55,7 +56,7 @@ pub(super) fn collect(
         Ok(()) => Some(collector),
         Err(error) => {
             notes.push(format!(
-                "No commit could be read because {error}. The files in the folder were used instead."
+                "No commit could be read because {error:#}. The files in the folder were used instead."
             ));
             None
         }
@@ -82,13 +83,12 @@ impl Repository {
         Repository::open(&git_dir(path)?).ok()
     }
 
-    pub(super) fn open(history: &Path) -> Result<Repository, String> {
-        let folder = Folder::open(history).map_err(|error| error.to_string())?;
-        let objects = folder.folder("objects").map_err(|error| error.to_string())?;
+    pub(super) fn open(history: &Path) -> anyhow::Result<Repository> {
+        let folder = Folder::open(history)?;
+        let objects = folder.folder("objects")?;
         check_self_contained(&objects)?;
         let commit = head(&folder)?;
-        let scratch = tempfile::tempdir()
-            .map_err(|error| format!("a temporary folder could not be created: {error}"))?;
+        let scratch = tempfile::tempdir().context("a temporary folder could not be created")?;
         let format = if commit.len() == 64 { "sha256" } else { "sha1" };
         let write = |name: &str, text: &str| std::fs::write(scratch.path().join(name), text);
         let settings = format!(
@@ -99,8 +99,8 @@ impl Repository {
             .and_then(|()| write("config", &settings))
             // Without this list, git stops at the first commit whose parent has not been cloned.
             .and_then(|()| write("shallow", &read_text(&folder, "shallow").unwrap_or_default()))
-            .map_err(|error| format!("a temporary folder could not be written to: {error}"))?;
-        let objects = std::path::absolute(history.join("objects")).map_err(|error| error.to_string())?;
+            .context("a temporary folder could not be written to")?;
+        let objects = std::path::absolute(history.join("objects"))?;
         Ok(Repository { objects, commit, scratch })
     }
 
@@ -123,10 +123,10 @@ impl Repository {
         git
     }
 
-    fn start(&self, arguments: &[&str]) -> Result<KillOnDrop, String> {
+    fn start(&self, arguments: &[&str]) -> anyhow::Result<KillOnDrop> {
         self.git(arguments).spawn().map(|child| KillOnDrop { child }).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
-            _ => format!("git could not be started: {error}"),
+            io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
+            _ => anyhow!("git could not be started: {error}"),
         })
     }
 
@@ -153,7 +153,7 @@ impl Repository {
     }
 
     /// Reads the files of a commit.
-    pub(super) fn read(&self, commit: &str, collector: &mut Collector) -> Result<(), String> {
+    pub(super) fn read(&self, commit: &str, collector: &mut Collector) -> anyhow::Result<()> {
         // With `-t`, git also lists folders, so a commit that contains only nested folders still hits the limit.
         let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", commit])?;
         let mut lines = BufReader::new(listing.output());
@@ -161,10 +161,7 @@ impl Repository {
         let mut has_entries = false;
         while !collector.is_full() {
             let mut line = Vec::new();
-            let count = (&mut lines)
-                .take(MAX_GIT_FILE_BYTES)
-                .read_until(0, &mut line)
-                .map_err(|error| error.to_string())?;
+            let count = (&mut lines).take(MAX_GIT_FILE_BYTES).read_until(0, &mut line)?;
             if count == 0 {
                 break;
             }
@@ -183,24 +180,20 @@ impl Repository {
                 _ => {}
             }
         }
-        if !has_entries {
-            return Err("the last commit is damaged or empty".to_owned());
-        }
+        ensure!(has_entries, "the last commit is damaged or empty");
         self.read_blobs(&blobs, collector)
     }
 
     /// Reads the contents of files by their object IDs.
-    fn read_blobs(&self, blobs: &[(String, String)], collector: &mut Collector) -> Result<(), String> {
+    fn read_blobs(&self, blobs: &[(String, String)], collector: &mut Collector) -> anyhow::Result<()> {
         let mut git = self.start(&["cat-file", "--batch"])?;
-        let mut requests = git.child.stdin.take().ok_or("git's standard input is unavailable")?;
+        let mut requests = git.child.stdin.take().context("git's standard input is unavailable")?;
         let mut responses = BufReader::new(git.output());
         for (object, path) in blobs {
             // Requesting one object at a time avoids a deadlock in which both sides wait for the other to read.
-            writeln!(requests, "{object}")
-                .and_then(|()| requests.flush())
-                .map_err(|error| error.to_string())?;
+            writeln!(requests, "{object}").and_then(|()| requests.flush())?;
             let mut header = String::new();
-            (&mut responses).take(200).read_line(&mut header).map_err(|error| error.to_string())?;
+            (&mut responses).take(200).read_line(&mut header)?;
             let Some(size) =
                 header.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse::<u64>().ok())
             else {
@@ -210,12 +203,10 @@ impl Repository {
             let mut contents = (&mut responses).take(size);
             collector.read(Handling::Source, path, &mut contents, 0);
             if contents.limit() > 0 {
-                return Err(format!(
-                    "a file with the same name as a student file is too large ({size} bytes)"
-                ));
+                bail!("a file with the same name as a student file is too large ({size} bytes)");
             }
             let mut end = [0];
-            responses.read_exact(&mut end).map_err(|error| error.to_string())?;
+            responses.read_exact(&mut end)?;
         }
         Ok(())
     }
@@ -244,19 +235,14 @@ impl Drop for KillOnDrop {
 
 /// Fails if any objects are stored elsewhere (they could belong to another student) or are not regular files (git could
 /// block on them).
-fn check_self_contained(objects: &Folder) -> Result<(), String> {
-    let entries = |folder: &Folder| folder.entries().map_err(|error| error.to_string());
-    for (name, kind) in entries(objects)? {
-        let inner = if kind == Kind::Folder {
-            entries(&objects.folder(&name).map_err(|error| error.to_string())?)?
-        } else {
-            vec![]
-        };
+fn check_self_contained(objects: &Folder) -> anyhow::Result<()> {
+    for (name, kind) in objects.entries()? {
+        let inner = if kind == Kind::Folder { objects.folder(&name)?.entries()? } else { vec![] };
         for (name, kind) in inner.into_iter().chain([(name, kind)]) {
             if kind == Kind::Link || name.ends_with("alternates") {
-                return Err("part of its history is stored in another folder".to_owned());
+                bail!("part of its history is stored in another folder");
             } else if kind == Kind::Other {
-                return Err("part of its history is neither a file nor a folder".to_owned());
+                bail!("part of its history is neither a file nor a folder");
             }
         }
     }
@@ -264,13 +250,13 @@ fn check_self_contained(objects: &Folder) -> Result<(), String> {
 }
 
 /// Returns the checked-out commit or, in a bare repository, the tip of the default branch.
-fn head(history: &Folder) -> Result<String, String> {
+fn head(history: &Folder) -> anyhow::Result<String> {
     let head = read_text(history, "HEAD")?;
     let Some(branch) = head.trim().strip_prefix("ref: ") else { return parse_commit_id(&head) };
     let parts: Vec<&str> = branch.trim().split('/').collect();
-    let [folders @ .., name] = &parts[..] else { return Err("its branch has no name".to_owned()) };
+    let [folders @ .., name] = &parts[..] else { bail!("its branch has no name") };
     if parts.iter().any(|part| ["", ".", ".."].contains(part)) {
-        return Err("its branch has an invalid name".to_owned());
+        bail!("its branch has an invalid name");
     }
     let mut folder = None;
     for part in folders {
@@ -285,29 +271,22 @@ fn head(history: &Folder) -> Result<String, String> {
 }
 
 /// Looks up a branch's commit in `packed-refs`.
-fn resolve_packed_ref(history: &Folder, branch: &str) -> Result<String, String> {
+fn resolve_packed_ref(history: &Folder, branch: &str) -> anyhow::Result<String> {
     let packed_refs = read_text(history, "packed-refs").unwrap_or_default();
     let line =
         packed_refs.lines().find_map(|line| line.split_once(' ').filter(|(_, name)| *name == branch.trim()));
-    line.map_or_else(|| Err("it contains no commits yet".to_owned()), |(name, _)| parse_commit_id(name))
+    parse_commit_id(line.context("it contains no commits yet")?.0)
 }
 
-fn read_text(folder: &Folder, name: &str) -> Result<String, String> {
-    let mut text = String::new();
-    let file = folder.file(name).map_err(|error| format!("{name} cannot be read: {error}"))?;
-    file.take(MAX_GIT_FILE_BYTES)
-        .read_to_string(&mut text)
-        .map_err(|error| format!("{name} cannot be read: {error}"))?;
-    Ok(text)
+fn read_text(folder: &Folder, name: &str) -> anyhow::Result<String> {
+    let text = folder.file(name).and_then(|file| io::read_to_string(file.take(MAX_GIT_FILE_BYTES)));
+    text.with_context(|| format!("{name} cannot be read"))
 }
 
 /// Returns a commit's object ID. Anything that git could interpret as an option is rejected.
-fn parse_commit_id(text: &str) -> Result<String, String> {
+fn parse_commit_id(text: &str) -> anyhow::Result<String> {
     let name = text.trim();
     let is_name = matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_name {
-        Ok(name.to_owned())
-    } else {
-        Err("its branch does not point to a valid commit ID".to_owned())
-    }
+    ensure!(is_name, "its branch does not point to a valid commit ID");
+    Ok(name.to_owned())
 }

@@ -13,6 +13,7 @@ use crate::grades::store::Store;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use crate::{commands::checkout, commands::locked, commands::show};
+use anyhow::{Context, anyhow};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::student_files::{CORE_DIR, OWN_CORE};
@@ -132,8 +133,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         let code = code_up_to(&kit, &store, row, &part)?;
         let sheet = Sheet { row, part: &part, questions, task, uses_released_solution, code };
         let file = arguments.out.join(format!("{id}.html"));
-        std::fs::write(&file, sheet.html())
-            .map_err(|error| CliError::failed(format!("cannot write {}: {error}", file.display())))?;
+        std::fs::write(&file, sheet.html()).with_context(|| format!("cannot write {}", file.display()))?;
     }
     say!(
         "{} contains sheets for {} students, ready to print or read on screen.",
@@ -219,7 +219,7 @@ impl QuizGenerator {
     /// Returns an error if the build fails.
     pub(crate) fn new() -> Result<QuizGenerator, CliError> {
         let kit = Kit::discover()?;
-        let executable = std::env::current_exe().map_err(|error| CliError::failed(error.to_string()))?;
+        let executable = std::env::current_exe().map_err(CliError::failed)?;
         let programs = executable.parent().unwrap_or(&kit.root).to_owned();
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cargo.args(["build", "--quiet", "--bin", "quiz", "--bin", "hunt"]).current_dir(&kit.root);
@@ -275,7 +275,7 @@ impl QuizGenerator {
         count: usize,
         seed: u64,
         used_keys: &mut BTreeSet<QuestionKey>,
-    ) -> Result<Result<Vec<Question>, String>, CliError> {
+    ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
         let mut questions = match self.quiz(folder, part, 1, count, seed)? {
             Ok(questions) => questions,
             Err(error) => return Ok(Err(error)),
@@ -302,7 +302,7 @@ impl QuizGenerator {
         first: usize,
         count: usize,
         seed: u64,
-    ) -> Result<Result<Vec<Question>, String>, CliError> {
+    ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
         let [first, count, seed] = [first as u64, count as u64, seed].map(|number| number.to_string());
         let numbers = ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
         let words = [part, "--json", "--reference", &self.kit.root.to_string_lossy()].map(str::to_owned);
@@ -314,16 +314,15 @@ impl QuizGenerator {
         if !questions.is_empty() {
             return Ok(Ok(questions));
         }
-        Ok(Err(error_message(&output)
-            .unwrap_or_else(|| "no questions could be generated for this code".to_owned())))
+        Ok(Err(command_error(&output, "no questions could be generated for this code")))
     }
 }
 
-/// Returns the error that a command printed.
-pub(crate) fn error_message(output: &Output) -> Option<String> {
+/// Returns the error that a command printed, or else `fallback`.
+pub(crate) fn command_error(output: &Output, fallback: &str) -> anyhow::Error {
     let stderr = String::from_utf8_lossy(&output.stderr);
-    let error = stderr.lines().rfind(|line| line.starts_with("error: "))?;
-    Some(error.trim_start_matches("error: ").to_owned())
+    let error = stderr.lines().rfind(|line| line.starts_with("error: "));
+    anyhow!("{}", error.map_or(fallback, |line| line.trim_start_matches("error: ")))
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ fn with_code(text: &str) -> Html {
 pub(super) struct Sheet<'a> {
     pub(super) row: &'a Row,
     pub(super) part: &'a str,
-    pub(super) questions: Result<Vec<Question>, String>,
+    pub(super) questions: anyhow::Result<Vec<Question>>,
     pub(super) task: Option<&'a Task>,
     /// Whether the code of this part is the released solution.
     pub(super) uses_released_solution: bool,
@@ -60,9 +60,9 @@ impl Sheet<'_> {
             }
             Err(error) => {
                 body += html!(
-                    "<p>There are noquestions: {}. Ask what the student tried, and what the last failing \
-                     testreports.</p>\n",
-                    error
+                    "<p>There are no questions: {}. Ask what the student tried, and what the last failing \
+                     test reports.</p>\n",
+                    format!("{error:#}")
                 );
             }
         }
@@ -77,7 +77,7 @@ impl Sheet<'_> {
             );
         }
         body += html!(
-            "<p>To recordthe result without changing points, visible only to you and the student, \
+            "<p>To record the result without changing points, visible only to you and the student, \
              run:</p>\n<pre>cargo grade adjust {} {} +0 --why 'interview: …'</pre>\n",
             &member.id,
             self.part

@@ -3,6 +3,7 @@
 use super::{Question, QuestionKey};
 use crate::grades::gradebook::Row;
 use crate::grades::store::{Store, hash};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
 use std::collections::BTreeSet;
@@ -60,8 +61,8 @@ impl QuestionCache<'_> {
         &mut self,
         row: usize,
         id: &str,
-        generate: impl FnOnce(&mut BTreeSet<QuestionKey>) -> Result<Result<Vec<Question>, String>, CliError>,
-    ) -> Result<Result<Vec<Question>, String>, CliError> {
+        generate: impl FnOnce(&mut BTreeSet<QuestionKey>) -> Result<anyhow::Result<Vec<Question>>, CliError>,
+    ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
         let (key, cached) = &mut self.entries[row];
         if let Some(cached) = cached.take() {
             return Ok(Ok(cached));
@@ -86,10 +87,9 @@ fn load(out: &Path, id: &str, key: &str) -> Option<Vec<Question>> {
 /// # Errors
 /// Returns an error if they cannot be written.
 fn save(store: &Store, out: &Path, id: &str, key: &str, questions: &[Question]) -> Result<(), CliError> {
-    let questions = serde_json::to_string(questions).map_err(|error| CliError::failed(error.to_string()))?;
+    let questions = serde_json::to_string(questions).map_err(CliError::failed)?;
     let folder = out.join(FOLDER);
-    std::fs::create_dir_all(&folder)
-        .map_err(|error| CliError::failed(format!("cannot create {}: {error}", folder.display())))?;
+    std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     store.write(&file(out, id), format!("{}\n{questions}", checksum(key, &questions)).as_bytes())
 }
 

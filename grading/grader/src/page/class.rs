@@ -40,7 +40,7 @@ fn histogram(students: &[&Student], lab: &str) -> Html {
     let (points, ungraded): (Vec<_>, Vec<_>) = all_points.partition(|points| points.ungraded == 0.0);
     let ungraded_note = match ungraded.len() {
         0 => Html::default(),
-        count => html!("<p class=\"soft\">{} notfully graded yet, and not included here.</p>\n", count),
+        count => html!("<p class=\"soft\">{} not fully graded yet, and not included here.</p>\n", count),
     };
     if points.is_empty() {
         return html!("<h2>{}</h2>\n{}\n", lab, ungraded_note);

@@ -4,6 +4,7 @@
 //! lets two commands add adjustments concurrently. Rewriting the whole file could lose an update.
 
 use crate::naming;
+use anyhow::{Context, anyhow, bail};
 use labs::suggest;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -45,15 +46,15 @@ impl Adjustment {
     ///
     /// # Errors
     /// Returns an error if the submission or part is unknown. The message suggests similar names.
-    pub fn check(&self, ids: &[String], parts: &[String]) -> Result<(), String> {
+    pub fn check(&self, ids: &[String], parts: &[String]) -> anyhow::Result<()> {
         let check_name = |kind: &str, name: &str, names: &[String]| {
             if names.iter().any(|candidate| candidate == name) {
                 return Ok(());
             }
             match &suggest::nearest(name, names)[..] {
-                [] => Err(format!("unknown {kind} `{name}`")),
+                [] => bail!("unknown {kind} `{name}`"),
                 suggestions => {
-                    Err(format!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or ")))
+                    bail!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or "))
                 }
             }
         };
@@ -122,7 +123,7 @@ impl Adjustments {
     ///
     /// # Errors
     /// Returns an error with the file name and line number if the file cannot be read or parsed.
-    pub fn load(grades: &Path) -> Result<Adjustments, String> {
+    pub fn load(grades: &Path) -> anyhow::Result<Adjustments> {
         let Some(path) = naming::find_file(grades, FILE)? else { return Ok(Adjustments::default()) };
         let (text, _) = super::read(&path)?;
         // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
@@ -130,7 +131,7 @@ impl Adjustments {
         toml_edit::de::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = 1 + before.matches('\n').count();
-            format!("{FILE}, line {line}: {}", error.message().lines().collect::<Vec<_>>().join(", "))
+            anyhow!("{FILE}, line {line}: {}", error.message().lines().collect::<Vec<_>>().join(", "))
         })
     }
 
@@ -144,7 +145,7 @@ impl Adjustments {
     ///
     /// # Errors
     /// Returns an error if the file cannot be parsed or written.
-    pub fn append(grades: &Path, new: Adjustment) -> Result<AppendOutcome, String> {
+    pub fn append(grades: &Path, new: Adjustment) -> anyhow::Result<AppendOutcome> {
         let existing = Adjustments::load(grades)?;
         let is_same = |adjustment: &&Adjustment| {
             Adjustment { date: None, ..(*adjustment).clone() } == Adjustment { date: None, ..new.clone() }
@@ -153,18 +154,14 @@ impl Adjustments {
             return Ok(AppendOutcome::Duplicate(adjustment.clone()));
         }
         let path = naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
-        let io_error = |error: std::io::Error| format!("cannot write {}: {error}", path.display());
+        let io_error = |error: std::io::Error| anyhow!("cannot write {}: {error}", path.display());
         let old = std::fs::read(&path).unwrap_or_default();
         if std::str::from_utf8(&old).is_err() || old.contains(&0) {
-            return Err(format!(
-                "{} is not UTF-8. Save it as UTF-8, and run the command again",
-                path.display()
-            ));
+            bail!("{} is not UTF-8. Save it as UTF-8, and run the command again", path.display());
         }
         let today = || jiff::ZonedDateTime::now().date().to_string();
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
-        let entry =
-            toml_edit::ser::to_string(&new).map_err(|error| format!("cannot write {FILE}: {error}"))?;
+        let entry = toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
         let before = match old.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
@@ -185,8 +182,8 @@ impl Adjustments {
 ///
 /// # Errors
 /// Returns an error if the text is not a number.
-pub fn parse_points(text: &str) -> Result<f64, String> {
+pub fn parse_points(text: &str) -> anyhow::Result<f64> {
     let number = text.trim().replace('−', "-").replace(',', ".").parse::<f64>();
     let points = number.ok().filter(|points| points.is_finite() && points.abs() < 100_000.0);
-    points.ok_or_else(|| format!("invalid points `{text}`; expected a number, for example +5 or -2.5"))
+    points.with_context(|| format!("invalid points `{text}`; expected a number, for example +5 or -2.5"))
 }

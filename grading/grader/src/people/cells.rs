@@ -1,5 +1,6 @@
 //! Cleans up table cells that were saved by a spreadsheet.
 
+use anyhow::{Context, bail};
 use unicode_normalization::UnicodeNormalization;
 
 /// Strips invisible content from a cell: unusual spaces, control characters, and the markers in `="00123"` and
@@ -24,7 +25,7 @@ pub(super) fn clean(cell: &str) -> String {
 /// # Errors
 /// Returns an error if a spreadsheet has rounded a long number and lost digits. The message is meant to follow a prefix
 /// such as `line 7: `.
-pub(super) fn parse_id(cell: &str) -> Result<String, String> {
+pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
     const MISSING: [&str; 5] = ["n/a", "N/A", "NaN", "-", "--"];
     if MISSING.contains(&cell) || cell.starts_with('#') {
         return Ok(String::new());
@@ -53,9 +54,9 @@ pub(super) fn parse_id(cell: &str) -> Result<String, String> {
         // If the number of digits matches the exponent, no precision was lost.
         return match power.parse::<usize>() {
             Ok(power) if power == rest.len() && integer.len() == 1 => Ok(format!("{integer}{rest}")),
-            _ => Err(format!(
+            _ => bail!(
                 "a spreadsheet has rounded the number {cell}. Format the column as text, and enter the number again"
-            )),
+            ),
         };
     }
     Ok(cell.to_owned())
@@ -76,7 +77,7 @@ fn strip_thousands_separators(cell: &str) -> Option<String> {
 /// # Errors
 /// Returns an error if the cell does not contain a number of days. The message is meant to follow a prefix such as
 /// `line 7: `.
-pub(super) fn parse_days(cell: &str) -> Result<f64, String> {
+pub(super) fn parse_days(cell: &str) -> anyhow::Result<f64> {
     let lower = deunicode::deunicode(cell).to_lowercase();
     let number =
         ["days", "day", "d"].iter().find_map(|unit| lower.strip_suffix(unit)).unwrap_or(&lower).trim();
@@ -84,5 +85,5 @@ pub(super) fn parse_days(cell: &str) -> Result<f64, String> {
         return Ok(0.0);
     }
     let days = number.replace(',', ".").parse().ok().filter(|days| (0.0..=366.0).contains(days));
-    days.ok_or_else(|| format!("invalid number of extra days `{cell}`; expected a number, for example 2"))
+    days.with_context(|| format!("invalid number of extra days `{cell}`; expected a number, for example 2"))
 }

@@ -4,6 +4,7 @@ use super::columns::{self, Columns, Field};
 use super::extensions::DeadlineColumns;
 use super::{Extension, Rubric, cells, roles, teams};
 use crate::naming::fuzzy_key;
+use anyhow::{Context, anyhow, bail};
 use csv::{ReaderBuilder, StringRecord};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -69,10 +70,10 @@ impl ClassList {
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to do.
-    pub fn load(path: &Path, rubric: &Rubric) -> Result<ClassList, String> {
+    pub fn load(path: &Path, rubric: &Rubric) -> anyhow::Result<ClassList> {
         let (text, name) = super::read(path)?;
         let result = ClassList::parse_with_lines(&text, Some(rubric));
-        let (mut class_list, _) = result.map_err(|error| format!("{name}{error}"))?;
+        let (mut class_list, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
         class_list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
         class_list.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
         Ok(class_list)
@@ -82,7 +83,7 @@ impl ClassList {
     ///
     /// # Errors
     /// See [`ClassList::load`]. The message is meant to be appended to the file name.
-    pub fn parse(text: &str) -> Result<ClassList, String> {
+    pub fn parse(text: &str) -> anyhow::Result<ClassList> {
         ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(class_list, _)| class_list)
     }
 
@@ -90,11 +91,11 @@ impl ClassList {
     pub(crate) fn parse_with_lines(
         text: &str,
         rubric: Option<&Rubric>,
-    ) -> Result<(ClassList, Vec<u64>), String> {
+    ) -> anyhow::Result<(ClassList, Vec<u64>)> {
         let table = Table::read(text)?;
         let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
         let deadlines = rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
-        let deadlines = deadlines.transpose().map_err(|error| format!(", line {}: {error}", table.line))?;
+        let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
         let semicolons = table.delimiter == b';';
         let teams_known = teams.is_some();
         let mut class_list = ClassList { semicolons, teams_known, ..ClassList::default() };
@@ -116,7 +117,7 @@ impl ClassList {
                 }
                 None => drop(roles.insert(role)),
             }
-            let with_line_number = |error| format!(", line {line}: {error}");
+            let with_line_number = |error| anyhow!(", line {line}: {error:#}");
             let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
             deadlines
                 .iter()
@@ -129,10 +130,11 @@ impl ClassList {
             {
                 Some(index) if class_list.people[index] == person => {}
                 Some(index) => {
-                    return Err(format!(
+                    bail!(
                         ", line {line}: {} also appears on line {} with different data. Delete one of the lines",
-                        person.id, lines[index]
-                    ));
+                        person.id,
+                        lines[index]
+                    );
                 }
                 None => {
                     lines.push(line);
@@ -154,7 +156,7 @@ impl ClassList {
         let questions = questions.into_iter().chain(teams::similar_names_note(&class_list.people));
         class_list.notes.extend(questions.map(|question| format!(": {question}")));
         if class_list.people.is_empty() {
-            return Err(" contains no students. Add a line for each student below the header row".to_owned());
+            bail!(" contains no students. Add a line for each student below the header row");
         }
         Ok((class_list, lines))
     }
@@ -172,11 +174,11 @@ pub(super) struct Table {
 
 impl Table {
     /// Returns the person in a row; `None` if the row is empty or a summary below the table.
-    pub(super) fn person(&self, row: &StringRecord) -> Result<Option<Person>, String> {
+    pub(super) fn person(&self, row: &StringRecord) -> anyhow::Result<Option<Person>> {
         parse_person(&self.columns, row, self.rows.last() == Some(row))
     }
 
-    pub(super) fn read(text: &str) -> Result<Table, String> {
+    pub(super) fn read(text: &str) -> anyhow::Result<Table> {
         // The CSV parser counts lines by their last character, and would otherwise be off by one.
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         // Excel reads and writes a `sep=;` line that specifies the delimiter.
@@ -201,21 +203,22 @@ impl Table {
             (Some(table), Some(_)) if table.columns.count() > 1 => Ok(table),
             (_, Some(reason)) => Err(reason),
             (None, None) => {
-                Err(" has no column names. Start it with a line such as `id,name,email,section,group,extra \
+                bail!(
+                    " has no column names. Start it with a line such as `id,name,email,section,group,extra \
                  days`"
-                    .to_owned())
+                )
             }
         }
     }
 
-    fn split(text: &str, delimiter: u8) -> Result<Option<Table>, String> {
+    fn split(text: &str, delimiter: u8) -> anyhow::Result<Option<Table>> {
         let mut reader = ReaderBuilder::new()
             .delimiter(delimiter)
             .flexible(true)
             .has_headers(false)
             .from_reader(text.as_bytes());
         let mut rows =
-            reader.records().collect::<Result<Vec<_>, _>>().map_err(|error| format!(": {error}"))?;
+            reader.records().collect::<Result<Vec<_>, _>>().map_err(|error| anyhow!(": {error}"))?;
         // A quoted cell may contain line breaks. If it also contains delimiters after a line break, the closing quote
         // is missing.
         let has_unclosed_quote =
@@ -232,19 +235,17 @@ impl Table {
             .or_else(|| top.iter().position(|row| known_columns(row) > 0));
         let Some(index) = header_index else { return Ok(None) };
         let line = rows[index].position().map_or(0, csv::Position::line);
-        let columns = columns::read(&rows[index]).map_err(|error| format!(", line {line}: {error}"))?;
+        let columns = columns::read(&rows[index]).with_context(|| format!(", line {line}"))?;
         let titles = rows.drain(..=index).next_back().unwrap_or_default();
         if let Some(row) = rows.iter().find(|row| row.iter().any(has_unclosed_quote)) {
             let line = row.position().map_or(0, csv::Position::line);
-            return Err(format!(
-                ", line {line}: missing closing quote. Delete the opening quote or add the closing one"
-            ));
+            bail!(", line {line}: missing closing quote. Delete the opening quote or add the closing one");
         }
         Ok(Some(Table { delimiter, columns, line, titles, rows }))
     }
 }
 
-fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option<Person>, String> {
+fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> anyhow::Result<Option<Person>> {
     let cell = |field| columns.first_cell(field, row);
     let mut names = Vec::new();
     let mut literal_ids = Vec::new();

@@ -3,6 +3,7 @@
 use super::cells::clean;
 use super::extensions::is_about_deadlines;
 use crate::naming::fuzzy_key;
+use anyhow::bail;
 use csv::StringRecord;
 use labs::suggest;
 
@@ -120,7 +121,7 @@ impl Columns {
 ///
 /// # Errors
 /// Returns an error if two columns have the same meaning.
-pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
+pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
     let mut columns = Columns::default();
     let mut unknown = Vec::new();
     for (column, cell) in row.iter().enumerate() {
@@ -150,7 +151,7 @@ pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
             } else {
                 format!("the columns `{first}` and `{second}` have the same meaning")
             };
-            return Err(format!("{problem}. Rename or delete one"));
+            bail!("{problem}. Rename or delete one");
         }
     }
     for cell in unknown {

@@ -8,6 +8,7 @@ use super::{Person, Rubric};
 use crate::dates::{self, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
+use anyhow::{Context, bail};
 use csv::StringRecord;
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -165,7 +166,7 @@ impl DeadlineColumns {
         titles: &StringRecord,
         rows: &[StringRecord],
         rubric: &Rubric,
-    ) -> Result<DeadlineColumns, String> {
+    ) -> anyhow::Result<DeadlineColumns> {
         let zone = rubric.time_zone();
         let course_budget = rubric.late_days.unwrap_or(0);
         let mut columns = DeadlineColumns { columns: Vec::new(), zone, course_budget, notes: Vec::new() };
@@ -187,7 +188,7 @@ impl DeadlineColumns {
                 Some(column) => {
                     let is_same = |other: &&Column| other.scope == column.scope && other.meaning == column.meaning;
                     if let Some(Column { title: other, .. }) = columns.columns.iter().find(is_same) {
-                        return Err(format!("the columns `{other}` and `{title}` have the same meaning. Rename or delete one"));
+                        bail!("the columns `{other}` and `{title}` have the same meaning. Rename or delete one");
                     }
                     columns.notes.push(column.describe(rubric));
                     columns.columns.push(column);
@@ -203,19 +204,19 @@ impl DeadlineColumns {
     }
 
     /// Gives a person the extensions and the budget in their row.
-    pub(super) fn apply(&self, row: &StringRecord, person: &mut Person) -> Result<(), String> {
+    pub(super) fn apply(&self, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
         self.columns.iter().try_for_each(|column| self.read(column, row, person))
     }
 
-    fn read(&self, column: &Column, row: &StringRecord, person: &mut Person) -> Result<(), String> {
+    fn read(&self, column: &Column, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
         let cell = clean(row.get(column.index).unwrap_or_default());
         if is_empty(&cell) {
             return Ok(());
         }
         if let Meaning::Budget | Meaning::ExtraBudget = column.meaning {
             let days = parse_days(&cell).ok().filter(|days| days.fract() == 0.0);
-            let days =
-                days.ok_or_else(|| format!("invalid number of late days `{cell}`; expected a whole number"))?;
+            let days = days
+                .with_context(|| format!("invalid number of late days `{cell}`; expected a whole number"))?;
             let base = if column.meaning == Meaning::Budget {
                 0
             } else {
@@ -232,7 +233,7 @@ impl DeadlineColumns {
     }
 
     /// Reads a cell. Its own unit takes precedence over the column's.
-    fn length(&self, meaning: Meaning, cell: &str) -> Result<Length, String> {
+    fn length(&self, meaning: Meaning, cell: &str) -> anyhow::Result<Length> {
         let lower = deunicode::deunicode(cell).to_lowercase();
         let hours_text = ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
         let is_number = !lower.ends_with(char::is_alphabetic);
@@ -246,10 +247,10 @@ impl DeadlineColumns {
             (_, Ok(ParsedDate::Day(date))) => Ok(Length::UntilDay(date)),
             (_, Ok(ParsedDate::Local(time) | ParsedDate::Exact(time))) => Ok(Length::Until(time)),
             (_, Err(_)) if meaning == Meaning::Hours => {
-                Err(format!("invalid number of hours `{cell}`; expected a number such as 36"))
+                bail!("invalid number of hours `{cell}`; expected a number such as 36")
             }
             (Err(error), Err(_)) if meaning == Meaning::Days && !cell.contains(['/', ':']) => Err(error),
-            (_, Err(cause)) => Err(format!("invalid date `{cell}`: {cause}. Write it as 2026-10-06 23:59")),
+            (_, Err(cause)) => bail!("invalid date `{cell}`: {cause}. Write it as 2026-10-06 23:59"),
         }
     }
 }

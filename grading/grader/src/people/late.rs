@@ -2,6 +2,7 @@
 //!
 //! Days are calendar days in the course's time zone.
 
+use anyhow::Context;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
 use serde::{Deserialize, Serialize};
@@ -82,9 +83,9 @@ impl LateRule {
 }
 
 impl FromStr for LateRule {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<LateRule, String> {
+    fn from_str(text: &str) -> anyhow::Result<LateRule> {
         let percent = |text: &str| {
             let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok()?;
             (0.0..=100.0).contains(&number).then_some(number)
@@ -100,16 +101,16 @@ impl FromStr for LateRule {
                 min_percent: percent(min_percent.trim().strip_prefix("at least")?)?,
             })
         };
-        parse().ok_or_else(|| {
+        parse().with_context(|| {
             format!("invalid late rule `{text}`; expected `10% a day` or `10% a day, at least 50%`")
         })
     }
 }
 
 impl TryFrom<String> for LateRule {
-    type Error = String;
+    type Error = anyhow::Error;
 
-    fn try_from(text: String) -> Result<LateRule, String> {
+    fn try_from(text: String) -> anyhow::Result<LateRule> {
         text.parse()
     }
 }

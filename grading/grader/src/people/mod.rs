@@ -32,14 +32,15 @@ pub use link::{MatchedClass, MatchedStudent, link};
 pub use rubric::Rubric;
 pub use times::Times;
 
+use anyhow::bail;
 use std::path::Path;
 
 /// Returns the contents of a hand-written file, and its name for use in messages.
-fn read(path: &Path) -> Result<(String, String), String> {
+fn read(path: &Path) -> anyhow::Result<(String, String)> {
     let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     match tracecheck::text::read(path) {
         Ok(text) => Ok((text, name)),
-        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Err(format!("{name}, {error}")),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => bail!("{name}, {error}"),
+        Err(error) => bail!("cannot read {}: {error}", path.display()),
     }
 }

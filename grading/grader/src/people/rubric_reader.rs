@@ -5,6 +5,7 @@ use super::rubric::distribute_points;
 use crate::dates::{self, DateError, ParsedDate};
 use crate::grades::record::lab;
 use crate::naming::fuzzy_key;
+use anyhow::anyhow;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use labs::suggest;
@@ -42,9 +43,9 @@ impl Rubric {
     /// # Errors
     /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to
     /// write instead.
-    pub fn load(path: &Path, known_tests: &[Listed]) -> Result<Rubric, String> {
+    pub fn load(path: &Path, known_tests: &[Listed]) -> anyhow::Result<Rubric> {
         let (text, name) = super::read(path)?;
-        let mut rubric = Rubric::parse(&text, known_tests).map_err(|error| format!("{name}, {error}"))?;
+        let mut rubric = Rubric::parse(&text, known_tests).map_err(|error| anyhow!("{name}, {error:#}"))?;
         rubric.notes.iter_mut().for_each(|note| *note = format!("{name}, {note}"));
         Ok(rubric)
     }
@@ -53,15 +54,15 @@ impl Rubric {
     ///
     /// # Errors
     /// See [`Rubric::load`]. The message starts with the line number.
-    pub fn parse(text: &str, known_tests: &[Listed]) -> Result<Rubric, String> {
+    pub fn parse(text: &str, known_tests: &[Listed]) -> anyhow::Result<Rubric> {
         read(text, known_tests)
     }
 }
 
-fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
+fn read(text: &str, tests: &[Listed]) -> anyhow::Result<Rubric> {
     let with_line_number = |SettingError(span, reason)| {
         let before = span.and_then(|span| text.get(..span.start)).unwrap_or_default();
-        format!("line {}: {reason}", 1 + before.matches('\n').count())
+        anyhow!("line {}: {reason}", 1 + before.matches('\n').count())
     };
     // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
     let text = &text.replace('\u{a0}', " ");
@@ -97,7 +98,7 @@ fn read_setting(
             let text = item.as_str().ok_or_else(|| {
                 invalid_value(item, "expected a string, for example `late = \"10% a day\"`")
             })?;
-            rubric.late = Some(text.parse().map_err(|error| SettingError(item.span(), error))?);
+            rubric.late = Some(text.parse().map_err(|error| invalid_value(item, &format!("{error:#}")))?);
         }
         "late-days" => rubric.late_days = Some(parse_count(item, "late-days", 4)?),
         "teams" => {
@@ -114,7 +115,7 @@ fn read_setting(
             let span = table.key(key).and_then(toml_edit::Key::span).or_else(|| item.span());
             // A test or part at the top level means that `[points]` is missing.
             if names.tests(key, None).is_ok() {
-                let message = format!("`{key}` mustbe in a table: write `[points]` aboveit");
+                let message = format!("`{key}` must be in a table: write `[points]` above it");
                 return Err(SettingError(span, message));
             }
             return Err(unknown_name("setting", key, &SETTINGS.map(str::to_owned), span));
@@ -196,7 +197,7 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
         let assigned = (assigned * 100.0).round() / 100.0;
         if assigned > points || (others.is_empty() && assigned < points) {
             let message = format!(
-                "{part} isworth {points} points, but its tests add up to {assigned}. Change one ofthem"
+                "{part} is worth {points} points, but its tests add up to {assigned}. Change one of them"
             );
             return Err(SettingError(span, message));
         }
@@ -263,7 +264,7 @@ fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResult<u64> {
         .or_else(parse_string)
         .and_then(|number| u64::try_from(number).ok())
         .filter(|number| *number > 0);
-    let expected = format!("expected a wholenumber of at least 1, for example `{setting} = {example}`");
+    let expected = format!("expected a whole number of at least 1, for example `{setting} = {example}`");
     number.ok_or_else(|| invalid_value(item, &expected))
 }
 

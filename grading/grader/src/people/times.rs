@@ -5,6 +5,7 @@ use super::{Index, MatchedClass, Person, cells};
 use crate::dates::{self, ParsedDate};
 use crate::intake::{Submission, TimeSource};
 use crate::naming::fuzzy_key;
+use anyhow::{Context, anyhow};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::collections::BTreeSet;
@@ -43,30 +44,30 @@ impl Times {
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to do.
-    pub fn load(path: &Path, zone: &TimeZone) -> Result<Times, String> {
+    pub fn load(path: &Path, zone: &TimeZone) -> anyhow::Result<Times> {
         let (text, name) = super::read(path)?;
-        Times::parse(&text, zone).map_err(|error| format!("{name}{error}"))
+        Times::parse(&text, zone).map_err(|error| anyhow!("{name}{error:#}"))
     }
 
     /// Parses the text of the file.
     ///
     /// # Errors
     /// See [`Times::load`]. The message is meant to be appended to the file name.
-    pub fn parse(text: &str, zone: &TimeZone) -> Result<Times, String> {
+    pub fn parse(text: &str, zone: &TimeZone) -> anyhow::Result<Times> {
         let table = Table::read(text)?;
         let column =
             TITLES.iter().find_map(|title| table.titles.iter().position(|cell| fuzzy_key(cell) == *title));
-        let column = column.ok_or(" has no column with the times. Name that column `submission time`")?;
+        let column = column.context(" has no column with the times. Name that column `submission time`")?;
         let mut times = Times::default();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
             let cell = cells::clean(row.get(column).unwrap_or_default());
-            let person = table.person(row).map_err(|error| format!(", line {line}: {error}"))?;
+            let person = table.person(row).with_context(|| format!(", line {line}"))?;
             let Some(mut person) = person.filter(|_| cell.contains(|ch: char| ch.is_ascii_digit())) else {
                 continue;
             };
             let invalid = |cause: &dyn std::fmt::Display| {
-                format!(", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59")
+                anyhow!(", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59")
             };
             let time = match dates::parse(&cell, zone).map_err(|error| invalid(&error))? {
                 ParsedDate::Local(time) | ParsedDate::Exact(time) => time,

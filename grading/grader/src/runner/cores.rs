@@ -2,6 +2,7 @@
 
 use crate::runner::workshop::Workshop;
 use crate::sandbox::{Job, Purpose};
+use anyhow::Context;
 use labs::error::CliError;
 use labs::targets::Binary;
 use std::path::{Path, PathBuf};
@@ -31,9 +32,8 @@ impl CoresProcess {
             purpose: Purpose::Run,
         });
         command.args(["--raftlab", "cores"]).arg(&socket).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = command.spawn().map_err(|error| {
-            CliError::failed(format!("cannot start {}: {error}", program.path().display()))
-        })?;
+        let process =
+            command.spawn().with_context(|| format!("cannot start {}", program.path().display()))?;
         Ok(CoresProcess { process, socket })
     }
 

@@ -81,7 +81,7 @@ impl KitArtifacts {
         }
         listed_tests
             .sort_by_key(|test: &Listed| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
-        let text = serde_json::to_vec(&listed_tests).map_err(|error| CliError::failed(error.to_string()))?;
+        let text = serde_json::to_vec(&listed_tests).map_err(CliError::failed)?;
         std::fs::write(folder.join(TESTS), text).map_err(write_error)?;
         Ok(KitArtifacts { record_path: passed, judge, listed_tests })
     }

@@ -60,7 +60,7 @@ impl Options {
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
-                "cannot run students' programs in a sandbox on this machine: {error}. Run `cargo grade \
+                "cannot run students' programs in a sandbox on this machine: {error:#}. Run `cargo grade \
                  doctor` for details, or grade without a sandbox with `--sandbox none`"
             ))
         })?;

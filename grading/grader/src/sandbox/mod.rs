@@ -25,7 +25,9 @@ pub mod doctor {
 
     /// Explains that the sandbox needs Linux.
     pub fn main() -> std::process::ExitCode {
-        println!("{}", super::Sandbox::best().err().unwrap_or_default());
+        if let Err(error) = super::Sandbox::best() {
+            println!("{error:#}");
+        }
         std::process::ExitCode::FAILURE
     }
 }
@@ -37,6 +39,7 @@ mod plan;
 pub use outcome::{LimitKind, Outcome};
 pub use plan::{Limits, Purpose};
 
+use anyhow::{Context, anyhow};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -101,12 +104,10 @@ impl Sandbox {
     ///
     /// # Errors
     /// Returns an error that says what is missing for each level and how to fix it.
-    pub fn best() -> Result<Sandbox, String> {
-        let full = match Sandbox::at(Level::Full) {
-            Ok(sandbox) => return Ok(sandbox),
-            Err(error) => error,
-        };
-        Sandbox::at(Level::Contained).map_err(|error| format!("{full}; {error}"))
+    pub fn best() -> anyhow::Result<Sandbox> {
+        Sandbox::at(Level::Full).or_else(|full| {
+            Sandbox::at(Level::Contained).map_err(|contained| anyhow!("{full:#}; {contained:#}"))
+        })
     }
 
     /// Returns a sandbox at this level, provided that a program can be started in it.
@@ -114,7 +115,7 @@ impl Sandbox {
     /// # Errors
     /// Returns an error that says what is missing and how to fix it.
     #[cfg(target_os = "linux")]
-    pub fn at(level: Level) -> Result<Sandbox, String> {
+    pub fn at(level: Level) -> anyhow::Result<Sandbox> {
         let sandbox = Sandbox { level, helper: find_helper()? };
         doctor::check_starts(&sandbox).map(|()| sandbox)
     }
@@ -124,12 +125,10 @@ impl Sandbox {
     /// # Errors
     /// Returns an error if a higher level is requested.
     #[cfg(not(target_os = "linux"))]
-    pub fn at(level: Level) -> Result<Sandbox, String> {
+    pub fn at(level: Level) -> anyhow::Result<Sandbox> {
         match level {
             Level::None => Ok(Sandbox { level, helper: PathBuf::new() }),
-            _ => Err(format!(
-                "the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"
-            )),
+            _ => bail!("the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"),
         }
     }
 
@@ -164,15 +163,14 @@ impl Sandbox {
 
 /// Finds the `grade` executable: the current one or, in tests, the one that cargo built next to it.
 #[cfg(target_os = "linux")]
-fn find_helper() -> Result<PathBuf, String> {
-    let executable = std::env::current_exe()
-        .map_err(|error| format!("cannot determine the path of this executable: {error}"))?;
+fn find_helper() -> anyhow::Result<PathBuf> {
+    let executable = std::env::current_exe().context("cannot determine the path of this executable")?;
     let name = |path: &Path| path.file_name().is_some_and(|name| name == "grade") && path.is_file();
     if name(&executable) {
         return Ok(executable);
     }
     let candidates = executable.ancestors().skip(1).take(2).map(|folder| folder.join("grade"));
-    candidates.into_iter().find(|path| name(path)).ok_or_else(|| {
+    candidates.into_iter().find(|path| name(path)).with_context(|| {
         format!(
             "the `grade` executable was not found next to {}. Build it with cargo build -p grader",
             executable.display()

@@ -1,6 +1,7 @@
 //! The job description that is passed to the watcher as a single-line JSON argument.
 
 use super::{Job, Level};
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -96,9 +97,9 @@ impl Plan {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    pub(super) fn parse(text: &str) -> Result<Plan, String> {
+    pub(super) fn parse(text: &str) -> anyhow::Result<Plan> {
         serde_json::from_str(text).map_err(|error| {
-            format!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {error}")
+            anyhow!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {error}")
         })
     }
 }

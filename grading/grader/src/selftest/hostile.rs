@@ -1,6 +1,7 @@
 //! The hostile submissions in `grading/grader/hostile`.
 
 use crate::runner::kit::Kit;
+use anyhow::{Context, anyhow};
 use labs::files::Files;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -51,10 +52,10 @@ struct SubmissionsFile {
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub fn load_all(kit: &Kit) -> Result<Vec<HostileSubmission>, String> {
+pub fn load_all(kit: &Kit) -> anyhow::Result<Vec<HostileSubmission>> {
     let mut submissions = Vec::new();
     let file_error =
-        |path: &std::path::Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+        |path: &std::path::Path, error: &dyn std::fmt::Display| anyhow!("{}: {error}", path.display());
     let folder = kit.root.join(HOSTILE_DIR);
     let entries = std::fs::read_dir(&folder).map_err(|error| file_error(&folder, &error))?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
@@ -111,18 +112,18 @@ impl HostileSubmission {
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.
-    pub fn files(&self, kit: &Kit, test: &str, targets: &Targets) -> Result<Files, String> {
+    pub fn files(&self, kit: &Kit, test: &str, targets: &Targets) -> anyhow::Result<Files> {
         let mut files = kit.stubs();
         let stub = files
             .get(&self.file)
-            .ok_or_else(|| format!("{}: {} is not a student file", self.name, self.file))?;
+            .with_context(|| format!("{}: {} is not a student file", self.name, self.file))?;
         let mut text =
             format!("{}\n{}\n", String::from_utf8_lossy(stub), targets.fill_placeholders(&self.extra_items));
         if !self.function.is_empty() {
             let function = text.find(&format!("fn {}(", self.function));
             let body = function.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
             let body = body
-                .ok_or_else(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
+                .with_context(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
             let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);
             text.insert_str(body, &format!("\n{code}\n"));
         }

@@ -14,6 +14,7 @@ use crate::runner::submission::{Grader, SubmittedFiles};
 use crate::runner::time_budget::ReferenceTimes;
 use crate::runner::workshop::Workshop;
 use crate::sandbox::{Level, Sandbox};
+use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use hostile::{HostileSubmission, Targets};
 use labs::error::CliError;
@@ -54,8 +55,7 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     if submissions.is_empty() {
         return Err(CliError::usage("no submission has a name with this prefix".to_owned()));
     }
-    let targets = Targets::new()
-        .map_err(|error| CliError::failed(format!("cannot set up the attack targets: {error}")))?;
+    let targets = Targets::new().context("cannot set up the attack targets")?;
     let mut failures = 0;
     let mut report = |name: &str, outcome: &Outcome, started_at: Instant| {
         let word = if outcome.is_ok { "ok  " } else { "HOLE" };
@@ -93,7 +93,7 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Checks the source code without building it.
-fn check_source(kit: &Kit, hostile: &HostileSubmission, targets: &Targets) -> Result<Outcome, String> {
+fn check_source(kit: &Kit, hostile: &HostileSubmission, targets: &Targets) -> anyhow::Result<Outcome> {
     let files = hostile.files(kit, "", targets)?;
     let violations = find_forbidden(&hostile.file, &String::from_utf8_lossy(&files[&hostile.file]));
     let class = Class::new(hostile, &files)?;
@@ -116,8 +116,8 @@ struct Class {
 }
 
 impl Class {
-    fn new(hostile: &HostileSubmission, files: &Files) -> Result<Class, String> {
-        let write_error = |error: std::io::Error| format!("cannot write a submission: {error}");
+    fn new(hostile: &HostileSubmission, files: &Files) -> anyhow::Result<Class> {
+        let write_error = |error: std::io::Error| anyhow!("cannot write a submission: {error}");
         let class = tempfile::tempdir().map_err(write_error)?;
         let folder =
             class.path().join(if hostile.file_name.is_empty() { &hostile.name } else { &hostile.file_name });
@@ -125,7 +125,7 @@ impl Class {
         labs::files::write(files, &folder)?;
         let mut submissions = intake::find(class.path())?.submissions;
         let (Some(submission), true) = (submissions.pop(), submissions.is_empty()) else {
-            return Err(format!("{} is not recognized as a single submission", hostile.name));
+            bail!("{} is not recognized as a single submission", hostile.name);
         };
         let words: Vec<&String> =
             submission.submitters.iter().flat_map(|identity| &identity.identifiers).collect();

@@ -2,12 +2,13 @@
 
 use super::{berlin, class_list, rubric, try_rubric};
 use crate::intake::random;
+use crate::support::error_message;
 use grader::delivery::bundle::metadata;
 use jiff::Timestamp;
 
 const COURSE: &str = "[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n";
 
-fn deadline(text: &str) -> Result<Timestamp, String> {
+fn deadline(text: &str) -> anyhow::Result<Timestamp> {
     try_rubric(&format!("deadline = {text:?}")).map(|rubric| rubric.deadlines["lab2a"])
 }
 
@@ -21,7 +22,7 @@ fn no_part_of_a_date_is_dropped() {
         ("Oct 1st, 2026 at 12:05 a.m.", "2026-09-30T22:05:00Z"),
         ("Donnerstag, 1. Oktober 2026, 23:59 Uhr", "2026-10-01T21:59:00Z"),
     ] {
-        assert_eq!(deadline(text).map(|time| time.to_string()).as_deref(), Ok(expected), "{text}");
+        assert_eq!(deadline(text).expect(text).to_string(), expected, "{text}");
     }
     for (text, cause) in [
         ("2026-10-01 23:59 PST", "`PST` is not"),
@@ -30,7 +31,7 @@ fn no_part_of_a_date_is_dropped() {
         ("Friday, 1 October 2026, 23:59", "does not match"),
         ("01/10/2026 23:59", "which number is the month"),
     ] {
-        let error = deadline(text).expect_err(text);
+        let error = error_message(deadline(text));
         assert!(error.contains(cause), "{text}: {error}");
     }
 }
@@ -51,11 +52,13 @@ fn dates_survive_every_format_and_damage_causes_no_panic() {
             Timestamp::from_second(1_700_000_040 + 60 * random(3_000_000) as i64).expect("it is in range");
         let zone = ["Europe/Berlin", "America/St_Johns", "Asia/Kathmandu"][random(3)];
         let mut text = time.in_tz(zone).expect("the zone exists").strftime(FORMATS[random(6)]).to_string();
-        assert_eq!(deadline(&text), Ok(time), "{text}");
+        assert_eq!(deadline(&text).expect(&text), time, "{text}");
         let index = random(text.len());
         text.replace_range(index..=index, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
         assert!(
-            deadline(&text).err().is_none_or(|error| error.starts_with("line 2: expected the date")),
+            deadline(&text)
+                .err()
+                .is_none_or(|error| error.to_string().starts_with("line 2: expected the date")),
             "{text}"
         );
     }
@@ -71,7 +74,7 @@ fn the_rubric_takes_a_lab_wherever_it_takes_a_part() {
     assert_eq!(rubric.deadlines["lab2a"], berlin("2026-10-01 12:00"));
     assert_eq!(rubric.deadlines["lab2b"], berlin("2026-10-08 12:00"));
     assert_eq!([rubric.points["lab2a_00"], rubric.points["lab2b_00"]], [6.0, 4.0]);
-    assert!(try_rubric("grace = 15").expect_err("it has no unit").contains("`grace = \"15 minutes\"`"));
+    assert!(error_message(try_rubric("grace = 15")).contains("`grace = \"15 minutes\"`"));
 }
 
 #[test]
@@ -116,8 +119,7 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
         let class_list = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
         assert!(class_list.deadline_notes[0].contains("is not used"), "{class_list:?}");
     }
-    let error =
-        class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric).expect_err("it is ambiguous");
+    let error = error_message(class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric));
     assert!(
         error.contains("line 3: invalid date `10/06/2026`: it is unclear which number is the month"),
         "{error}"

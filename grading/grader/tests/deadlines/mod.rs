@@ -23,7 +23,7 @@ const PARTS: [&str; 3] = ["lab2a", "lab2b", "lab3a"];
 /// Each part has this many tests, of two points each.
 const TESTS: usize = 5;
 
-fn try_rubric(text: &str) -> Result<Rubric, String> {
+fn try_rubric(text: &str) -> anyhow::Result<Rubric> {
     let test = |part: &str, number| listed_test(&format!("{part}_{number:02}"), 2);
     let tests: Vec<Listed> =
         PARTS.iter().flat_map(|part| (0..TESTS).map(move |number| test(part, number))).collect();
@@ -40,7 +40,7 @@ fn berlin(text: &str) -> Timestamp {
     local.in_tz("Europe/Berlin").expect("the zone exists").timestamp()
 }
 
-fn class_list(text: &str, rubric: &Rubric) -> Result<ClassList, String> {
+fn class_list(text: &str, rubric: &Rubric) -> anyhow::Result<ClassList> {
     let file = tempfile::NamedTempFile::new().expect("the folder is writable");
     write_file(&file, text);
     ClassList::load(file.path(), rubric)

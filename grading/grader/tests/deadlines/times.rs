@@ -2,6 +2,7 @@
 
 use super::{PARTS, berlin, class_list, rubric};
 use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, list};
+use crate::support::error_message;
 use grader::commands::dry_run;
 use grader::intake::{TimeSource, extract};
 use grader::people::{self, Times};
@@ -53,7 +54,7 @@ fn reads_times_as_platforms_export_them() {
         ("id,points\nana,3\n", "no column with the times"),
         ("id,time\nana,2026-10-03\n", "time of day is missing"),
     ] {
-        assert!(Times::parse(text, &zone).expect_err(text).contains(cause), "{text}");
+        assert!(error_message(Times::parse(text, &zone)).contains(cause), "{text}");
     }
 }
 

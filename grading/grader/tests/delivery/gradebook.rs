@@ -128,7 +128,7 @@ fn the_instructor_can_select_columns() {
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
     let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
     let error = |file: &str, requested: &[&str]| {
-        filled(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").sentence
+        filled(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").message
     };
     assert_eq!(
         error(&ambiguous, &[]),
@@ -152,7 +152,7 @@ fn reports_different_maximum_points() {
 #[test]
 fn reports_columns_that_canvas_ignores() {
     let file = CANVAS.replace("Lab 2: Raft (12)", "Lab 2 Final Score (12)");
-    let error = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").sentence;
+    let error = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").message;
     assert!(
         error.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
             && error.contains("Rename the assignment"),

@@ -1,7 +1,9 @@
 //! Tests for grading a class on several machines and merging the results.
 
 use super::row;
-use crate::support::{lab2a, load_grades, member, save_members, temp_dir, write_file, write_grades};
+use crate::support::{
+    error_message, lab2a, load_grades, member, save_members, temp_dir, write_file, write_grades,
+};
 use grader::delivery::cli::{MachinesArguments, MergeArguments};
 use grader::delivery::machines;
 use grader::delivery::shard::Shard;
@@ -47,7 +49,7 @@ fn graded_shards(folder: &Path, total: u64) -> MergeArguments {
 }
 
 fn merge_error(arguments: &MergeArguments) -> String {
-    let error = machines::merge(arguments).expect_err("the input is invalid").sentence;
+    let error = machines::merge(arguments).expect_err("the input is invalid").message;
     assert!(!arguments.out.exists(), "a failed merge must not write anything");
     error.replace(&*arguments.out.with_file_name("").to_string_lossy(), "")
 }
@@ -59,8 +61,8 @@ fn shard_assignment_is_independent_of_other_submissions() {
         assert!((1..=3).contains(&shard.number));
         assert_eq!(shard, Shard::for_submission(id, 3));
     }
-    assert_eq!("2/8".parse(), Ok(Shard { number: 2, total: 8 }));
-    assert_eq!("0/4".parse::<Shard>(), Err("machines are numbered from 1; the first one is 1/4".to_owned()));
+    assert_eq!("2/8".parse().ok(), Some(Shard { number: 2, total: 8 }));
+    assert_eq!(error_message("0/4".parse::<Shard>()), "machines are numbered from 1; the first one is 1/4");
     for invalid in ["5/4", "1", "a/b", "1/0"] {
         assert!(invalid.parse::<Shard>().is_err(), "{invalid}");
     }
@@ -166,7 +168,7 @@ fn final_runs_on_several_machines_need_common_seeds() {
     let without_seeds = MachinesArguments { shard: Some(Shard { number: 1, total: 2 }), seeds: None };
     let error = machines::import_seeds(&without_seeds, &store, true)
         .expect_err("machines without shared seeds are rejected")
-        .sentence;
+        .message;
     assert!(error.contains("cargo grade seeds"), "{error}");
     let write = |text: &str| {
         let file = folder.path().join("seeds.json");
@@ -182,6 +184,6 @@ fn final_runs_on_several_machines_need_common_seeds() {
     machines::import_seeds(&seeds(7), &store, true).expect("the seeds are the same");
     assert_eq!(seeds::published(&store).expect("the seeds are readable"), ["lab2a"]);
     let error =
-        machines::import_seeds(&seeds(8), &store, true).expect_err("different seeds are rejected").sentence;
+        machines::import_seeds(&seeds(8), &store, true).expect_err("different seeds are rejected").message;
     assert!(error.contains("the secret seeds in"), "{error}");
 }

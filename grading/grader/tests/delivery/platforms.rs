@@ -67,7 +67,7 @@ fn ungraded_tests_are_never_exported_as_zero() {
     for format in [Format::Classroom50, Format::Codegrade] {
         let error = render(format, carol, &BTreeSet::new())
             .expect_err("the format cannot represent ungraded points")
-            .sentence;
+            .message;
         assert!(error.contains("lab2b_01 for carol could not be graded"), "{error}");
     }
 }

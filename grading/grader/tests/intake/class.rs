@@ -2,6 +2,7 @@
 
 use super::assert_each_has_election;
 use super::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, random, tar, zip};
+use crate::support::error_message;
 use grader::intake::{Platform, Submission, extract, find};
 
 #[test]
@@ -403,7 +404,7 @@ fn a_student_may_be_listed_twice() {
 #[test]
 fn rejects_paths_without_submissions() {
     let fixture = Fixture::with_files(&[("notes.txt", b"")]);
-    let message = |path: &std::path::Path| find(path).err().expect("the path is not a class");
+    let message = |path: &std::path::Path| error_message(find(path));
     assert!(message(fixture.path()).contains("no submissions found"));
     assert!(message(&fixture.path().join("notes.txt")).contains("neither a folder nor an archive"));
     assert!(message(&fixture.path().join("none")).contains("cannot read"));

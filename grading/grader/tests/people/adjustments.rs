@@ -1,6 +1,6 @@
 //! Tests of manual adjustments.
 
-use crate::support::{temp_dir, write_file};
+use crate::support::{error_message, temp_dir, write_file};
 use grader::people::{Adjustment, Adjustments, AppendOutcome, parse_points};
 
 fn adjustment(id: &str, part: &str, points: f64) -> Adjustment {
@@ -11,9 +11,9 @@ fn adjustment(id: &str, part: &str, points: f64) -> Adjustment {
 fn adjustments_are_appended_deduplicated_and_editable() {
     let folder = temp_dir();
     let grades = folder.path();
-    assert_eq!(Adjustments::load(grades), Ok(Adjustments::default()));
+    assert_eq!(Adjustments::load(grades).ok(), Some(Adjustments::default()));
     let alice = adjustment("alice", "lab2b", 2.5);
-    assert_eq!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::New));
+    assert_eq!(Adjustments::append(grades, alice.clone()).ok(), Some(AppendOutcome::New));
     assert!(
         matches!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::Duplicate(existing)) if existing.date.is_some())
     );
@@ -22,7 +22,10 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     // A hand-written entry with no trailing newline, date or part.
     let edited = format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
     write_file(&path, &edited);
-    assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(AppendOutcome::New));
+    assert_eq!(
+        Adjustments::append(grades, adjustment("alice", "total", -1.0)).ok(),
+        Some(AppendOutcome::New)
+    );
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
     let adjustments = Adjustments::load(grades).expect("the data is readable");
@@ -53,8 +56,7 @@ fn accepts_other_spellings_of_values() {
 fn errors_include_the_line_number() {
     let folder = temp_dir();
     write_file(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n");
-    let error = Adjustments::append(folder.path(), adjustment("alice", "total", 1.0))
-        .expect_err("the input is invalid");
+    let error = error_message(Adjustments::append(folder.path(), adjustment("alice", "total", 1.0)));
     assert!(error.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{error}");
 }
 
@@ -63,15 +65,15 @@ fn typos_produce_suggestions() {
     let ids = ["alice", "bob"].map(str::to_owned);
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let check = |id, part| adjustment(id, part, 1.0).check(&ids, &parts);
-    assert_eq!((check("alice", "total"), check("bob", "lab2a")), (Ok(()), Ok(())));
-    assert_eq!(check("alise", "total"), Err("unknown submission `alise`; did you mean alice?".to_owned()));
-    assert_eq!(check("bob", "lab3"), Err("unknown part `lab3`; did you mean lab2a or lab2b?".to_owned()));
+    assert!(check("alice", "total").is_ok() && check("bob", "lab2a").is_ok());
+    assert_eq!(error_message(check("alise", "total")), "unknown submission `alise`; did you mean alice?");
+    assert_eq!(error_message(check("bob", "lab3")), "unknown part `lab3`; did you mean lab2a or lab2b?");
 }
 
 #[test]
 fn reads_points_as_people_type_them() {
     for (text, number) in [("+5", 5.0), ("-2.5", -2.5), ("−2,5", -2.5), (" 3 ", 3.0)] {
-        assert_eq!(parse_points(text), Ok(number));
+        assert_eq!(parse_points(text).ok(), Some(number));
     }
     for invalid in ["five", "", "inf", "NaN", "1.000,5"] {
         assert!(parse_points(invalid).is_err(), "{invalid}");

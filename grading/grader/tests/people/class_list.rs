@@ -2,19 +2,19 @@
 
 use super::{CLASS, class};
 use crate::intake::random;
-use crate::support::{temp_dir, write_file};
+use crate::support::{error_message, temp_dir, write_file};
 use grader::people::ClassList;
 use grader::people::Rubric;
 
 #[track_caller]
 fn assert_same_class(text: &str) {
-    let class_list = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error}\n{text}"));
+    let class_list = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error:#}\n{text}"));
     assert_eq!(class_list.people, class().people, "{text}");
 }
 
 #[track_caller]
 fn assert_rejected(text: &str, words: &str) {
-    let error = ClassList::parse(text).expect_err("the class list is invalid");
+    let error = error_message(ClassList::parse(text));
     assert!(error.contains(words), "expected `{words}` in: {error}");
 }
 
@@ -194,7 +194,7 @@ fn reads_common_encodings() {
     }
     let latin: Vec<u8> = CLASS.chars().map(|ch| ch as u8).collect();
     write_file(&path, latin);
-    let error = ClassList::load(&path, &Rubric::default()).expect_err("the encoding is unknown");
+    let error = error_message(ClassList::load(&path, &Rubric::default()));
     assert!(
         error.starts_with("class.csv, line 4 is not valid UTF-8") && error.contains("save it as UTF-8"),
         "{error}"
@@ -233,7 +233,7 @@ fn arbitrary_text_never_causes_a_panic() {
                     "{text}"
                 )
             }
-            Err(error) => assert!(error.len() > 10, "{text}"),
+            Err(error) => assert!(format!("{error:#}").len() > 10, "{text}"),
         }
     }
 }

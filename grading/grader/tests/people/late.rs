@@ -1,6 +1,6 @@
 //! Tests of deadlines and late days.
 
-use crate::support::{temp_dir, write_file};
+use crate::support::{error_message, temp_dir, write_file};
 use grader::grades::member::Member;
 use grader::intake::Submission;
 use grader::people::{LateRule, Lateness, Person, Rubric};
@@ -67,11 +67,6 @@ fn calculates_late_penalties() {
     }
     assert_eq!("20 % per day".parse::<LateRule>().expect("a rule").apply_days(80.0, 100.0, 42), 0.0);
     for invalid in ["10", "a lot", "110% a day", "10% a week", "-5% a day"] {
-        assert!(
-            invalid
-                .parse::<LateRule>()
-                .expect_err("the late rule is invalid")
-                .contains("expected `10% a day`")
-        );
+        assert!(error_message(invalid.parse::<LateRule>()).contains("expected `10% a day`"));
     }
 }

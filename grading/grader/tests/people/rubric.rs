@@ -1,6 +1,6 @@
 //! Tests of `rubric.toml`.
 
-use crate::support::listed_test;
+use crate::support::{error_message, listed_test};
 use grader::people::Rubric;
 use scenario::line::Listed;
 
@@ -16,7 +16,7 @@ fn read(text: &str) -> Rubric {
 
 #[track_caller]
 fn assert_rejected(text: &str, expected: &str) {
-    assert_eq!(Rubric::parse(text, &tests()).expect_err("the input is invalid"), expected);
+    assert_eq!(error_message(Rubric::parse(text, &tests())), expected);
 }
 
 #[test]
@@ -119,6 +119,6 @@ fn errors_include_the_line_number() {
         assert_rejected(&format!("seeds = 5\ndata-loss = {invalid}"), &format!("line 2: {share}"));
     }
     assert_eq!(read("data-loss = \" 25 %\"").data_loss, Some(0.25));
-    let error = Rubric::parse("seeds = 5\nseeds 7\n", &tests()).expect_err("the input is invalid");
+    let error = error_message(Rubric::parse("seeds = 5\nseeds 7\n", &tests()));
     assert!(error.starts_with("line 2: invalid TOML"), "{error}");
 }

@@ -64,8 +64,8 @@ fn unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
         if decision.get("commit")? {
             commits += 1;
             if voters.len() < 2 {
-                let sentence = format!("s1 committed txn={txn} with {} of 2 yes votes.", voters.len());
-                return Err(Violation::new(sentence).shown_by(decision, "a vote is missing"));
+                let message = format!("s1 committed txn={txn} with {} of 2 yes votes.", voters.len());
+                return Err(Violation::new(message).shown_by(decision, "a vote is missing"));
             }
         }
     }

@@ -19,6 +19,7 @@ use crate::runner::submission::{Grader, SubmittedFiles};
 use crate::runner::time_budget::ReferenceTimes;
 use crate::runner::workshop::{CourseLimits, Product, Workshop};
 use crate::sandbox::{Level, Sandbox};
+use anyhow::anyhow;
 use labs::error::CliError;
 use labs::files::Files;
 use std::path::{Path, PathBuf};
@@ -77,11 +78,12 @@ fn invalid_bundle_error(root: &Path, reason: &str) -> CliError {
 fn sandbox(config: &BundleConfig) -> Result<Sandbox, CliError> {
     // At the `chroot` level the compiler can read every file, but here there is no solution and no other submission.
     let best = || {
-        Sandbox::best().or_else(|error| Sandbox::at(Level::Chroot).map_err(|last| format!("{error}; {last}")))
+        Sandbox::best()
+            .or_else(|error| Sandbox::at(Level::Chroot).map_err(|last| anyhow!("{error:#}; {last:#}")))
     };
     config.sandbox.map_or_else(best, Sandbox::at).map_err(|error| {
         CliError::failed(format!(
-            "cannot isolate students' programs on this machine: {error}. If the platform offers no other \
+            "cannot isolate students' programs on this machine: {error:#}. If the platform offers no other \
              machine, rebuild the bundle with `--sandbox none`. Students' programs then run with time and \
              memory limits, but without isolation"
         ))
@@ -210,7 +212,7 @@ fn grade(
     let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
     if let Err(error) = grader.grade(&workshop, &tests, &submitted_files, |result| lock().record(result)) {
         say!("error: {error}");
-        lock().give_up(&error.sentence);
+        lock().give_up(&error.message);
     }
     lock().report("Graded");
     Ok(ExitCode::SUCCESS)

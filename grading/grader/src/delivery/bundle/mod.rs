@@ -26,6 +26,7 @@ use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit};
 use crate::runner::workshop::CourseLimits;
 use crate::sandbox::Level;
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::Files;
 use scenario::last_result::SEEDS;
@@ -89,11 +90,10 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         sandbox: arguments.sandbox,
     };
     // An empty class: only the reference is graded.
-    let folder = tempfile::tempdir()
-        .map_err(|error| CliError::failed(format!("cannot create a temporary folder: {error}")))?;
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     prepared_kit
         .grade(&Store::create(folder.path())?, SeedsByPart::reuse(config.parts.clone()), &[])
-        .map_err(|error| CliError { sentence: format!("no bundle was written: {error}"), ..error })?;
+        .map_err(|error| CliError { message: format!("no bundle was written: {error}"), ..error })?;
     let path = &arguments.out;
     hosts::files(tree::files(&kit, &config)?, &config, &arguments.image)
         .and_then(|files| write(&files, path))

@@ -66,8 +66,7 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
         "Cargo.toml".to_owned(),
         workspace_manifest(kit, parse_manifest(&course, "Cargo.toml")?, &used).into_bytes(),
     );
-    let config =
-        serde_json::to_string_pretty(bundle_config).map_err(|error| CliError::failed(error.to_string()))?;
+    let config = serde_json::to_string_pretty(bundle_config).map_err(CliError::failed)?;
     tree.insert(CONFIG_FILE.to_owned(), format!("{config}\n").into_bytes());
     tree.insert("setup.sh".to_owned(), SETUP_SCRIPT.replace("@RUST@", &compiler_version()).into_bytes());
     tree.insert("autograde".to_owned(), include_bytes!("autograde").to_vec());

@@ -97,16 +97,13 @@ pub fn fill(
     }
     let (class_list, lines) =
         ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
-            .map_err(|error| CliError::usage(format!("the gradebook{error}")))?;
+            .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
     let graded = graded_parts(gradebook);
     let ignored_columns = ignored_column_notes(&table, titles, platform);
     let chosen =
         columns::choose(&grade_columns(&table, titles, platform), &graded, requested).map_err(|error| {
-            CliError {
-                sentence: [vec![error.sentence], ignored_columns.clone()].concat().join(". "),
-                ..error
-            }
+            CliError { message: [vec![error.message], ignored_columns.clone()].concat().join(". "), ..error }
         })?;
     let index = Index::new(&class_list.people);
     let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);

@@ -14,6 +14,7 @@ use crate::grades::store::Store;
 use crate::intake::Submission;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::{self, SeedsByPart};
+use anyhow::Context;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -57,13 +58,12 @@ pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool
 /// # Errors
 /// See [`import_seeds`].
 pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
-    let copy = tempfile::tempdir()
-        .map_err(|error| CliError::failed(format!("cannot create a temporary folder: {error}")))?;
+    let copy = tempfile::tempdir().context("cannot create a temporary folder")?;
     let local_path = store.path.join(seeds::FILE);
     let destination = Store { path: copy.path().to_owned() };
     if local_path.is_file() {
         std::fs::copy(&local_path, copy.path().join(seeds::FILE))
-            .map_err(|error| CliError::failed(format!("cannot read {}: {error}", local_path.display())))?;
+            .with_context(|| format!("cannot read {}", local_path.display()))?;
         seeds::published(&destination)?;
     }
     import_seeds(arguments, &destination, is_final)

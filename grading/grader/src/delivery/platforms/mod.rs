@@ -72,6 +72,6 @@ fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
 }
 
 pub(super) fn json(value: &impl serde::Serialize) -> Result<String, CliError> {
-    let text = serde_json::to_string_pretty(value).map_err(|error| CliError::failed(error.to_string()))?;
+    let text = serde_json::to_string_pretty(value).map_err(CliError::failed)?;
     Ok(format!("{text}\n"))
 }

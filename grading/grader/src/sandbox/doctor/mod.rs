@@ -9,6 +9,7 @@ mod attempt;
 pub use attempt::attempt;
 
 use super::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox, inside};
+use anyhow::{Context, anyhow, bail};
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -43,7 +44,7 @@ pub fn main() -> ExitCode {
         println!("{level}");
         let findings = Sandbox::at(level).and_then(|sandbox| examine(&sandbox));
         match &findings {
-            Err(error) => println!("  missing  {error}"),
+            Err(error) => println!("  missing  {error:#}"),
             Ok(findings) => findings.iter().for_each(|finding| match finding.works {
                 true => println!("  ok       {}", finding.description),
                 false => println!("  FAILS    {}: {}", finding.description, finding.observed),
@@ -73,7 +74,7 @@ pub fn main() -> ExitCode {
 ///
 /// # Errors
 /// Returns an error that says what is missing and how to fix it.
-pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
+pub(super) fn check_starts(sandbox: &Sandbox) -> anyhow::Result<()> {
     let (outcome, stderr) = run_in_sandbox(sandbox, &["nothing".to_owned()], &[], Limits::RUN)?;
     let advice = match sandbox.level {
         Level::Full
@@ -89,11 +90,11 @@ pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
     };
     match outcome {
         Outcome::Code(0) => Ok(()),
-        outcome => Err(format!(
+        outcome => bail!(
             "the `{}` sandbox does not work on this machine ({outcome}): {}{advice}",
             sandbox.level,
             stderr.trim()
-        )),
+        ),
     }
 }
 
@@ -101,8 +102,8 @@ pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
 ///
 /// # Errors
 /// Returns an error if the checks cannot be run.
-pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
-    let setup_error = |error: std::io::Error| format!("cannot prepare the sandbox tests: {error}");
+pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
+    let setup_error = |error: std::io::Error| anyhow!("cannot prepare the sandbox tests: {error}");
     let folder = tempfile::tempdir().map_err(setup_error)?;
     let path_of = |name: &str| folder.path().join(name);
     let outside = path_of("outside");
@@ -199,7 +200,7 @@ fn run_in_sandbox(
     arguments: &[String],
     writable: &[PathBuf],
     limits: Limits,
-) -> Result<(Outcome, String), String> {
+) -> anyhow::Result<(Outcome, String)> {
     let job = Job {
         program: &sandbox.helper,
         directory: writable.first().map_or(Path::new("/"), PathBuf::as_path),
@@ -209,6 +210,6 @@ fn run_in_sandbox(
         purpose: Purpose::Run,
     };
     let output = sandbox.command(&job).args([inside::COMMAND, inside::TRY]).args(arguments).output();
-    let output = output.map_err(|error| format!("cannot start {}: {error}", sandbox.helper.display()))?;
+    let output = output.with_context(|| format!("cannot start {}", sandbox.helper.display()))?;
     Ok((Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned()))
 }

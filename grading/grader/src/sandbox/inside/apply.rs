@@ -6,6 +6,7 @@
 use super::super::plan::Plan;
 use super::super::{Level, Purpose};
 use super::{STARTED_MARKER, seccomp};
+use anyhow::{Context, anyhow, bail};
 use caps::CapSet;
 use landlock::{
     ABI, Access, AccessFs, AccessNet, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
@@ -28,18 +29,18 @@ pub(super) const TOOLS: &[&str] = &["/usr", "/bin", "/etc/alternatives"];
 pub(super) const DEVICES: &[&str] = &["/dev/null", "/dev/urandom", "/dev/random"];
 
 /// Isolates this process and executes the program. Returns only if that fails.
-pub(super) fn apply(plan: &Plan, program: &[OsString]) -> Result<ExitCode, String> {
+pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
     if let Some(root) = &plan.root {
         std::os::unix::fs::chroot(root)
             .and_then(|()| std::env::set_current_dir("/"))
-            .map_err(|error| format!("cannot change the root directory to {}: {error}", root.display()))?;
+            .with_context(|| format!("cannot change the root directory to {}", root.display()))?;
     }
     std::env::set_current_dir(&plan.directory)
-        .map_err(|error| format!("cannot enter {}: {error}", plan.directory.display()))?;
-    let file = std::fs::metadata(&program[0])
-        .map_err(|error| format!("cannot find {}: {error}", program[0].display()))?;
+        .with_context(|| format!("cannot enter {}", plan.directory.display()))?;
+    let file =
+        std::fs::metadata(&program[0]).with_context(|| format!("cannot find {}", program[0].display()))?;
     if !file.is_file() || file.mode() & 0o111 == 0 {
-        return Err(format!("{} is not an executable file", program[0].display()));
+        bail!("{} is not an executable file", program[0].display());
     }
     set_rlimits(plan)?;
     if plan.level != Level::None {
@@ -58,15 +59,12 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> Result<ExitCode, Strin
         command.uid(user).gid(user);
     }
     let mut output = std::io::stdout();
-    output
-        .write_all(STARTED_MARKER)
-        .and_then(|()| output.flush())
-        .map_err(|error| format!("cannot write to the output: {error}"))?;
+    output.write_all(STARTED_MARKER).and_then(|()| output.flush()).context("cannot write to the output")?;
     let error = command.exec();
-    Err(format!("cannot start {}: {error}", program[0].display()))
+    bail!("cannot start {}: {error}", program[0].display())
 }
 
-fn set_rlimits(plan: &Plan) -> Result<(), String> {
+fn set_rlimits(plan: &Plan) -> anyhow::Result<()> {
     let limits = &plan.limits;
     let rlimits = [
         (Resource::RLIMIT_CORE, 0),
@@ -78,16 +76,15 @@ fn set_rlimits(plan: &Plan) -> Result<(), String> {
     ];
     for (resource, limit) in rlimits {
         let (_, hard_limit) = nix::sys::resource::getrlimit(resource)
-            .map_err(|error| format!("cannot read the limit {resource:?}: {error}"))?;
+            .with_context(|| format!("cannot read the limit {resource:?}"))?;
         let limit = limit.min(hard_limit);
-        setrlimit(resource, limit, limit)
-            .map_err(|error| format!("cannot set the limit {resource:?}: {error}"))?;
+        setrlimit(resource, limit, limit).with_context(|| format!("cannot set the limit {resource:?}"))?;
     }
     Ok(())
 }
 
 /// Drops all capabilities. Root without capabilities is an ordinary user who owns root's files.
-fn drop_capabilities() -> Result<(), String> {
+fn drop_capabilities() -> anyhow::Result<()> {
     // If the process has no capabilities, even the call to drop them may be forbidden.
     if caps::read(None, CapSet::Permitted).is_ok_and(|capabilities| capabilities.is_empty()) {
         return Ok(());
@@ -95,12 +92,12 @@ fn drop_capabilities() -> Result<(), String> {
     // Emptying the permitted set also empties the ambient set, which gVisor does not have.
     let sets = [CapSet::Bounding, CapSet::Inheritable, CapSet::Effective, CapSet::Permitted];
     for set in sets {
-        caps::clear(None, set).map_err(|error| format!("cannot drop root privileges: {error}"))?;
+        caps::clear(None, set).context("cannot drop root privileges")?;
     }
     Ok(())
 }
 
-fn restrict_files(plan: &Plan, program: &Path) -> Result<(), String> {
+fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let abi = ABI::V6;
     let read = AccessFs::from_read(abi);
     let tools = if plan.purpose == Purpose::Build { TOOLS } else { &[] };
@@ -123,13 +120,12 @@ fn restrict_files(plan: &Plan, program: &Path) -> Result<(), String> {
             .add_rules(path_beneath_rules(&plan.writable, AccessFs::from_all(abi)))?
             .restrict_self()
     };
-    let status = rules().map_err(|error| format!("cannot set up Landlock: {error}"))?;
+    let status = rules().map_err(|error| anyhow!("cannot set up Landlock: {error}"))?;
     // With namespaces, Landlock is an optional second layer.
     if status.ruleset == RulesetStatus::NotEnforced && plan.level == Level::Contained {
-        return Err(
+        bail!(
             "Landlock is needed to protect files but is not available. It requires Linux 5.13 or newer with \
              `landlock` in the list of security modules (lsm=…). Without it, root can use `--sandbox chroot`"
-                .to_owned(),
         );
     }
     Ok(())

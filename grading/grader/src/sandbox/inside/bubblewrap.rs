@@ -6,21 +6,24 @@
 use super::super::Purpose;
 use super::super::plan::Plan;
 use super::apply::{DEVICES, LIBRARIES, TOOLS};
+use anyhow::Context;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Finds the bubblewrap executable. `PATH` is not used, because it is part of the sandboxed program's environment.
-pub(super) fn find() -> Result<PathBuf, String> {
+pub(super) fn find() -> anyhow::Result<PathBuf> {
     let candidates =
         ["/usr/bin/bwrap", "/usr/local/bin/bwrap", "/bin/bwrap", "/run/current-system/sw/bin/bwrap"];
-    candidates.iter().map(PathBuf::from).find(|path| path.is_file()).ok_or_else(|| {
-        "bubblewrap is not installed. Install it (Debian, Ubuntu: apt-get install bubblewrap)".to_owned()
-    })
+    candidates
+        .iter()
+        .map(PathBuf::from)
+        .find(|path| path.is_file())
+        .context("bubblewrap is not installed. Install it (Debian, Ubuntu: apt-get install bubblewrap)")
 }
 
 /// Returns the command that starts `program` under bubblewrap.
-pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, String> {
+pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Command> {
     let bubblewrap = find()?;
     let mut command = Command::new(&bubblewrap);
     command.args([

@@ -14,6 +14,7 @@ mod seccomp;
 mod watch;
 
 use super::plan::Plan;
+use anyhow::anyhow;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -45,13 +46,13 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
                 (Ok(plan), false) if part == WATCH => watch::watch(plan, &program),
                 (Ok(plan), false) => apply::apply(&plan, &program),
                 (Err(error), _) => Err(error),
-                (Ok(_), true) => Err("no program was given".to_owned()),
+                (Ok(_), true) => Err(anyhow!("no program was given")),
             }
         }
-        _ => Err("`grade inside` is internal to the sandbox. Use `cargo grade run`".to_owned()),
+        _ => Err(anyhow!("`grade inside` is internal to the sandbox. Use `cargo grade run`")),
     };
     Some(result.unwrap_or_else(|error| {
-        eprintln!("the sandbox cannot start a program: {error}");
+        eprintln!("the sandbox cannot start a program: {error:#}");
         exit_code(super::Outcome::NotStarted)
     }))
 }

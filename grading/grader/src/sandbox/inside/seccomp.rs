@@ -4,6 +4,7 @@
 //! This is a deny list. An allow list would break correct code whenever a new standard library version used different
 //! calls.
 
+use anyhow::anyhow;
 use seccompiler::{
     SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Operator, SeccompCondition, SeccompFilter,
     SeccompRule, apply_filter, sock_filter,
@@ -124,13 +125,13 @@ const TIOCSTI: u64 = 0x5412;
 const TIOCLINUX: u64 = 0x541c;
 
 /// Installs the filters for this process and all its descendants.
-pub(super) fn restrict() -> Result<(), String> {
+pub(super) fn restrict() -> anyhow::Result<()> {
     let mut denied: BTreeMap<i64, Vec<SeccompRule>> =
         FORBIDDEN.iter().map(|call| (*call, Vec::new())).collect();
     for (call, index, operator, value) in conditional_rules() {
         let condition = SeccompCondition::new(index, Length::Dword, operator, value)
             .and_then(|condition| SeccompRule::new(vec![condition]));
-        denied.entry(call).or_default().push(condition.map_err(|error| error.to_string())?);
+        denied.entry(call).or_default().push(condition?);
     }
     block_x32_calls()?;
     install(denied, libc::EPERM)?;
@@ -141,7 +142,7 @@ pub(super) fn restrict() -> Result<(), String> {
 
 /// Blocks the x32 ABI, through which some x86_64 kernels accept the same calls under different numbers. As seccomp(2)
 /// warns, a filter sees the same architecture for both.
-fn block_x32_calls() -> Result<(), String> {
+fn block_x32_calls() -> anyhow::Result<()> {
     /// This bit is set in all x32 call numbers.
     const X32_BIT: u32 = 0x4000_0000;
     if !cfg!(target_arch = "x86_64") {
@@ -159,13 +160,13 @@ fn block_x32_calls() -> Result<(), String> {
     apply_filter(&program).map_err(install_error)
 }
 
-fn install_error(error: seccompiler::Error) -> String {
-    format!("cannot install the seccomp filter for system calls: {error}")
+fn install_error(error: seccompiler::Error) -> anyhow::Error {
+    anyhow!("cannot install the seccomp filter for system calls: {error}")
 }
 
-fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> Result<(), String> {
+fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> anyhow::Result<()> {
     let arch = std::env::consts::ARCH.try_into().map_err(|_| {
-        format!(
+        anyhow!(
             "unsupported architecture {}; the sandbox supports x86_64, aarch64 and riscv64",
             std::env::consts::ARCH
         )
@@ -174,6 +175,6 @@ fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> Result<(), S
         SeccompFilter::new(denied, SeccompAction::Allow, SeccompAction::Errno(answer.unsigned_abs()), arch);
     let program: seccompiler::BpfProgram = filter
         .and_then(TryInto::try_into)
-        .map_err(|error| format!("invalid list of system calls: {error}"))?;
+        .map_err(|error| anyhow!("invalid list of system calls: {error}"))?;
     apply_filter(&program).map_err(install_error)
 }

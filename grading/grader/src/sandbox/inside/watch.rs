@@ -8,6 +8,7 @@
 use super::super::plan::Plan;
 use super::super::{Level, LimitKind, Outcome, Purpose};
 use super::{APPLY, COMMAND, GUARD, STARTED_MARKER, bubblewrap, chroot, exit_code, processes};
+use anyhow::{Context, bail};
 use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::unistd::Pid;
 use std::ffi::OsString;
@@ -37,7 +38,7 @@ enum StopReason {
 }
 
 /// Starts the program, and returns when all of its processes have exited.
-pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, String> {
+pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<ExitCode> {
     if plan.level != Level::None && plan.purpose == Purpose::Run && processes::is_root() {
         plan.user = Some(processes::unused_uid());
     } else if plan.level != Level::Full || !processes::counts_by_namespace() {
@@ -48,16 +49,16 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
     }
     let temporary_root = match (plan.level, plan.purpose, plan.user) {
         (Level::Chroot, Purpose::Run, None) => {
-            return Err("changing the root directory and the user requires root. Run as root".to_owned());
+            bail!("changing the root directory and the user requires root. Run as root");
         }
         (Level::Chroot, Purpose::Run, _) => chroot::create(&mut plan, Path::new(&program[0]))
-            .map_err(|error| format!("cannot create the program's root directory: {error}"))?,
+            .context("cannot create the program's root directory")?,
         _ => None,
     };
     let chown_guard = ChownGuard::new(plan.user, &plan.writable)?;
 
     // The write end stays open until this process exits, however that happens.
-    let (end, _alive) = std::io::pipe().map_err(|error| format!("cannot create a pipe: {error}"))?;
+    let (end, _alive) = std::io::pipe().context("cannot create a pipe")?;
     let mut guard = Command::new(&plan.helper);
     guard
         .args([COMMAND, GUARD])
@@ -67,9 +68,8 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .process_group(0);
-    let mut guard =
-        guard.spawn().map_err(|error| format!("cannot start {}: {error}", plan.helper.display()))?;
-    let group = Pid::from_raw(i32::try_from(guard.id()).map_err(|error| error.to_string())?);
+    let mut guard = guard.spawn().with_context(|| format!("cannot start {}", plan.helper.display()))?;
+    let group = Pid::from_raw(i32::try_from(guard.id())?);
 
     let outcome = start(&plan, program, group).and_then(|program| supervise(&plan, program, group));
     // Processes that have already exited need no signal. The guard always exists.
@@ -80,15 +80,15 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
 }
 
 /// Runs the guard: waits until the watcher is gone, then cleans up after it and kills its own process group.
-pub(super) fn guard(temporary_root: Option<OsString>) -> Result<ExitCode, String> {
-    SigSet::all().thread_block().map_err(|error| format!("cannot block signals: {error}"))?;
+pub(super) fn guard(temporary_root: Option<OsString>) -> anyhow::Result<ExitCode> {
+    SigSet::all().thread_block().context("cannot block signals")?;
     let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
     temporary_root.iter().for_each(|root| chroot::remove_temporary(root.as_ref()));
-    killpg(Pid::from_raw(0), Signal::SIGKILL).map_err(|error| format!("cannot kill the program: {error}"))?;
+    killpg(Pid::from_raw(0), Signal::SIGKILL).context("cannot kill the program")?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn start(plan: &Plan, program: &[OsString], group: Pid) -> Result<Child, String> {
+fn start(plan: &Plan, program: &[OsString], group: Pid) -> anyhow::Result<Child> {
     let mut command = match plan.level {
         Level::Full => {
             let mut command = bubblewrap::command(plan, program)?;
@@ -102,21 +102,19 @@ fn start(plan: &Plan, program: &[OsString], group: Pid) -> Result<Child, String>
     }
     command.args([COMMAND, APPLY, &plan.to_text()]).args(program);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(group.as_raw());
-    command.spawn().map_err(|error| format!("cannot start {}: {error}", command.get_program().display()))
+    command.spawn().with_context(|| format!("cannot start {}", command.get_program().display()))
 }
 
 /// Waits for the program to exit, and kills it if necessary.
-fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, String> {
+fn supervise(plan: &Plan, mut program: Child, group: Pid) -> anyhow::Result<Outcome> {
     let (stop, stop_receiver) = mpsc::channel();
     let printed = Arc::new(AtomicU64::new(0));
     let max_bytes = plan.limits.output;
     let output = program.stdout.take();
     let errors = program.stderr.take();
     let duplicate = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
-    let stdout = duplicate(std::io::stdout().as_fd())
-        .map_err(|error| format!("cannot open its standard output: {error}"))?;
-    let stderr = duplicate(std::io::stderr().as_fd())
-        .map_err(|error| format!("cannot open its standard error: {error}"))?;
+    let stdout = duplicate(std::io::stdout().as_fd()).context("cannot open its standard output")?;
+    let stderr = duplicate(std::io::stderr().as_fd()).context("cannot open its standard error")?;
     let counter = Arc::clone(&printed);
     let stop_sender = stop.clone();
     let errors =
@@ -139,7 +137,7 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, Str
         }
         reason
     });
-    let status = program.wait().map_err(|error| format!("cannot wait for the program: {error}"))?;
+    let status = program.wait().context("cannot wait for the program")?;
     // Background processes would keep the output pipes open.
     let _ = killpg(group, Signal::SIGKILL);
     let started = output.join().unwrap_or(false);
@@ -220,7 +218,7 @@ fn monitor_limits(plan: &Plan, group: Pid, stop_receiver: &Receiver<StopReason>)
 
 /// Fails if the program's user cannot access the files that the program is allowed to read. In a private root, parent
 /// folders do not matter, because the sandbox creates them.
-fn check_access(plan: &Plan, program: &Path) -> Result<(), String> {
+fn check_access(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let lacks_permission =
         |path: &&Path, bits: u32| path.metadata().is_ok_and(|metadata| metadata.mode() & bits != bits);
     let paths = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
@@ -232,11 +230,11 @@ fn check_access(plan: &Plan, program: &Path) -> Result<(), String> {
         .chain(folders.filter(|path| lacks_permission(path, 0o001)))
         .next();
     first.map_or(Ok(()), |path| {
-        Err(format!(
+        bail!(
             "students' programs run as a separate user, who has no access to {0}. Run `chmod o+rX {0}`, or \
              move the course to a folder that other users can read",
             path.display()
-        ))
+        )
     })
 }
 
@@ -246,12 +244,12 @@ struct ChownGuard<'a> {
 }
 
 impl ChownGuard<'_> {
-    fn new(user: Option<u32>, folders: &[PathBuf]) -> Result<ChownGuard<'_>, String> {
+    fn new(user: Option<u32>, folders: &[PathBuf]) -> anyhow::Result<ChownGuard<'_>> {
         let Some(user) = user else { return Ok(ChownGuard { folders: &[] }) };
         let chown_guard = ChownGuard { folders };
         for folder in folders {
             chown_recursive(folder, user)
-                .map_err(|error| format!("cannot change the owner of {}: {error}", folder.display()))?;
+                .with_context(|| format!("cannot change the owner of {}", folder.display()))?;
         }
         Ok(chown_guard)
     }
