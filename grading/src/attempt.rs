@@ -109,16 +109,11 @@ fn run_matching(
         run_one(binary, scenario, seeds, limits.per_run.min(remaining))
     };
     let mut attempt = Attempt::default();
-    parallel::for_each(
-        limits.parallelism.max(1),
-        &scenarios,
-        &ProgressBar::hidden(),
-        work,
-        |(finding, runs)| {
-            attempt.findings.extend(finding);
-            attempt.runs += runs;
-        },
-    )?;
+    let jobs = limits.parallelism.max(1);
+    parallel::for_each(jobs, &scenarios, &ProgressBar::hidden(), work, |(finding, runs)| {
+        attempt.findings.extend(finding);
+        attempt.runs += runs;
+    })?;
     Ok(attempt)
 }
 

@@ -7,6 +7,7 @@ use crate::attempt::{self, Attempt};
 use crate::combined::{self, Change, CombinedProgram};
 use crate::edit::{self, Edit};
 use crate::json_lines::Header;
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
@@ -31,14 +32,13 @@ impl Course {
     /// Finds the workspace that contains the current directory.
     pub fn discover() -> Result<Course, CliError> {
         let workspace = Workspace::current()?;
-        let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
+        let files = files::read_workspace(&workspace.root)?;
         Ok(Course { workspace, files })
     }
 }
 
-pub(crate) fn temporary_directory() -> Result<tempfile::TempDir, CliError> {
-    tempfile::tempdir()
-        .map_err(|error| CliError::failed(format!("cannot create a temporary directory: {error}")))
+pub(crate) fn temporary_directory() -> anyhow::Result<tempfile::TempDir> {
+    tempfile::tempdir().context("cannot create a temporary directory")
 }
 
 /// What to run, and how.

@@ -202,13 +202,13 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> anyhow::Result<()> {
     bail!("{problem}")
 }
 
-fn check_package(package: &String, known_packages: &[String]) -> anyhow::Result<()> {
-    if known_packages.contains(package) {
+fn check_package(package: &String, packages: &[String]) -> anyhow::Result<()> {
+    if packages.contains(package) {
         return Ok(());
     }
     bail!(
         "unknown package `{package}`, or it has no scenarios; packages with scenarios: {}",
-        known_packages.join(" and ")
+        packages.join(" and ")
     )
 }
 

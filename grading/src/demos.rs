@@ -44,7 +44,7 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
             Ok(())
         };
         record(&reference, &script, "right")?;
-        let story = Story::parse(files.script).map_err(CliError::failed)?;
+        let story = Story::parse(files.script)?;
         let id = match &story.bug_source {
             BugSource::Mutant(id) => id,
             BugSource::Mode(mode) => {

@@ -84,14 +84,10 @@ fn as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
 
 /// Combines the findings into a result.
 pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
-    let TrialResult {
-        attempt: Attempt { mut findings, skipped, .. },
-        compiler_output: compiler,
-        build_ms,
-        run_ms,
-    } = trial;
+    let TrialResult { attempt: Attempt { mut findings, skipped, .. }, compiler_output, build_ms, run_ms } =
+        trial;
     let seeds = findings.iter().filter(|finding| finding.kills()).map(|finding| finding.seeds).min();
-    let verdict = match (&compiler, seeds, &findings[..]) {
+    let verdict = match (&compiler_output, seeds, &findings[..]) {
         (Some(_), ..) => MutantVerdict::NotBuilt,
         (None, Some(_), _) => MutantVerdict::Killed,
         (None, None, []) => MutantVerdict::Survived,
@@ -114,7 +110,7 @@ pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
         equivalent: mutant.equivalent.is_some(),
         findings,
         skipped,
-        compiler_output: compiler,
+        compiler_output,
         build_ms,
         run_ms,
     }

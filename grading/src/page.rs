@@ -27,7 +27,7 @@ const WIDTH: usize = 130;
 pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let root = &course.workspace.root;
-    let mut results_by_package = results::load(&course.files)?;
+    let mut all_results = results::load(&course.files)?;
     let generated = match &arguments.generated {
         Some(file) => Summary::import(root, file)?,
         None => Summary::load(&course.files)?,
@@ -35,31 +35,31 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     let default_path = root.join(PAGE);
     let path = arguments.out.as_deref().unwrap_or(&default_path);
     if arguments.check {
-        return check(&render(&results_by_package, &generated, &course.files), path);
+        return check(&render(&all_results, &generated, &course.files), path);
     }
     for file in arguments.matrix.iter().chain(&arguments.variants) {
-        results::import::lines(&course, file, &mut results_by_package)?;
+        results::import::lines(&course, file, &mut all_results)?;
     }
     if let Some(file) = &arguments.soak {
-        results::import::soak(&course, file, &mut results_by_package)?;
+        results::import::soak(&course, file, &mut all_results)?;
     }
     let new = arguments.matrix.is_some() || arguments.variants.is_some() || arguments.soak.is_some();
     if new || arguments.package.is_none() {
-        results::drop_deleted(&course.files, &mut results_by_package);
-        results::save(root, &results_by_package)?;
+        results::drop_deleted(&course.files, &mut all_results);
+        results::save(root, &all_results)?;
     }
     let Some(package) = &arguments.package else {
-        return write(&render(&results_by_package, &generated, &course.files), path);
+        return write(&render(&all_results, &generated, &course.files), path);
     };
-    let results = results_by_package.get(package).ok_or_else(|| {
-        let known_packages: Vec<&str> = results_by_package.keys().map(String::as_str).collect();
+    let results = all_results.get(package).ok_or_else(|| {
+        let packages: Vec<&str> = all_results.keys().map(String::as_str).collect();
         CliError::usage(format!(
             "no results for `{package}`; packages with results: {}",
-            known_packages.join(" and ")
+            packages.join(" and ")
         ))
     })?;
     if new {
-        write(&render(&results_by_package, &generated, &course.files), &default_path)?;
+        write(&render(&all_results, &generated, &course.files), &default_path)?;
     }
     match &arguments.out {
         Some(out) => write(&section(package, results), out),
@@ -128,10 +128,10 @@ Most wrong answers name another bug with the same symptom. `cargo kit mutants --
 ";
 
 /// Returns the whole page.
-pub fn render(results_by_package: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
-    let first = results_by_package.get_key_value(DEFAULT_PACKAGE).into_iter();
+pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
+    let first = all_results.get_key_value(DEFAULT_PACKAGE).into_iter();
     let packages: Vec<_> =
-        first.chain(results_by_package.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
+        first.chain(all_results.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
     let mut page = INTRODUCTION.to_owned();
     page.push_str(
         "| package | bugs caught | alternatives accepted | failed reference runs |\n|---|---:|---:|---:|\n",
@@ -150,11 +150,11 @@ pub fn render(results_by_package: &ResultsByPackage, generated: &Summary, files:
             "| `{package}`: {labs} | {caught} of {total} | {accepted} of {variant_count} | {failed} of {runs} |"
         );
     }
-    page.push_str(&unmeasured(results_by_package, files));
+    page.push_str(&unmeasured(all_results, files));
     page.push_str(&generated.section());
     page.push_str(REPORTS);
     page.push_str(&costs::section(
-        results_by_package.values().flat_map(|results| flatten_batches(&results.mutants)),
+        all_results.values().flat_map(|results| flatten_batches(&results.mutants)),
     ));
     for (package, results) in packages {
         let _ = write!(page, "\n{}", summary(package, results));
@@ -163,9 +163,9 @@ pub fn render(results_by_package: &ResultsByPackage, generated: &Summary, files:
 }
 
 /// Returns a paragraph that says how many mutants and variants the table does not cover.
-fn unmeasured(results_by_package: &ResultsByPackage, files: &Files) -> String {
-    let mutants = results_by_package.values().flat_map(|results| flatten_batches(&results.mutants));
-    let variants = results_by_package.values().flat_map(|results| flatten_batches(&results.variants));
+fn unmeasured(all_results: &ResultsByPackage, files: &Files) -> String {
+    let mutants = all_results.values().flat_map(|results| flatten_batches(&results.mutants));
+    let variants = all_results.values().flat_map(|results| flatten_batches(&results.variants));
     let measured_mutants: BTreeSet<&String> = mutants.map(|mutant| &mutant.id).collect();
     let measured_variants: BTreeSet<&String> = variants.map(|variant| &variant.id).collect();
     let count =

@@ -97,9 +97,8 @@ fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Var
 
 /// Combines the findings into a result.
 pub fn result_line(variant: &Variant, seeds: u64, trial: TrialResult) -> VariantLine {
-    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler_output: compiler, build_ms, run_ms } =
-        trial;
-    let verdict = match (&compiler, &findings[..]) {
+    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler_output, build_ms, run_ms } = trial;
+    let verdict = match (&compiler_output, &findings[..]) {
         (Some(_), _) => VariantVerdict::NotBuilt,
         (None, []) => VariantVerdict::Passed,
         (None, findings) if findings.iter().any(Finding::kills) => VariantVerdict::Failed,
@@ -112,7 +111,7 @@ pub fn result_line(variant: &Variant, seeds: u64, trial: TrialResult) -> Variant
         verdict,
         runs,
         findings,
-        compiler_output: compiler,
+        compiler_output,
         build_ms,
         run_ms,
     }

@@ -361,10 +361,9 @@ fn regrading_uses_the_original_conditions() {
 
 /// Returns a stored submission's parts, its source text, and the reason it is held.
 fn stored_details(work: &Work) -> (String, String, Option<String>) {
-    let Work::Stored(submitted_files, parts) = work else { panic!("expected a stored submission") };
-    let text =
-        submitted_files.files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
-    (parts.concat(), text, submitted_files.review_reason.clone())
+    let Work::Stored(submission, parts) = work else { panic!("expected a stored submission") };
+    let text = submission.files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
+    (parts.concat(), text, submission.review_reason.clone())
 }
 
 pub(crate) fn kit() -> Kit {

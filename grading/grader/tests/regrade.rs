@@ -146,9 +146,9 @@ fn spreadsheets_read_the_table_unchanged() {
         table.contains("\"=\"\"0042\"\"\",Zoe Quell") && table.contains("\"=\"\"123456789012345678\"\"\","),
         "{table}"
     );
-    let class_list = grader::people::ClassList::parse(&table).expect("grades.csv is a valid class list");
+    let roster = grader::people::ClassList::parse(&table).expect("grades.csv is a valid class list");
     assert_eq!(
-        class_list.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
+        roster.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
         ["0042", "123456789012345678"]
     );
     let mut ana = row("ana", [Status::Failed, Status::Passed], "x");

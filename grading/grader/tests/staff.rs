@@ -92,9 +92,9 @@ fn dry_run_lists_submissions_by_student() {
     write_file(class.join("pranksterjoe_10020_500040_raft.zip"), "no archive");
     write_file(class.join("class.csv"), "id,name\n10016,Giulia Rossi\n10020,Joe\n10030,Li Zhou\n");
     let contents = grader::intake::find(class).expect("a class");
-    let class_list =
+    let roster =
         grader::people::ClassList::load(&class.join("class.csv"), &Rubric::default()).expect("a list");
-    let matches = grader::people::link(Some(&class_list), &contents.submissions);
+    let matches = grader::people::link(Some(&roster), &contents.submissions);
     let table =
         grader::commands::dry_run::table(&contents, &matches, &kit().student_files, &Rubric::default(), &[]);
     let lines: Vec<&str> = table.lines().collect();

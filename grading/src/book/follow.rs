@@ -48,7 +48,7 @@ pub fn check_changes_apply(files: &Files) -> anyhow::Result<()> {
     let page = format!("{BOOK}instructors/extend.md");
     let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let steps = steps(&text);
-    let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let folder = crate::bench::temporary_directory()?;
     let changed = |step: &Step<'_>| match step {
         Step::Apply(patch) => {
             let paths = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));

@@ -43,7 +43,7 @@ struct Step {
 /// Returns a message for every incorrect claim in lab 2's chapters.
 pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>, CliError> {
     let text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-    let student_files = StudentFiles::parse(&text).map_err(CliError::failed)?;
+    let student_files = StudentFiles::parse(&text)?;
     let (instrumented, regions) = insert_switches(files)?;
     let mut tree = Tree::open(root, &instrumented)?;
     let program = match tree.build_with(&BTreeMap::new(), DEFAULT_PACKAGE, "switched")? {

@@ -32,7 +32,7 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
             reports.extend(line.findings.iter().filter_map(report));
         }
     }
-    let (count, untriggered) = untriggered_messages(files, &reports).map_err(CliError::failed)?;
+    let (count, untriggered) = untriggered_messages(files, &reports)?;
     untriggered.iter().for_each(|message| println!("{message}"));
     eprintln!("{} of {count} messages did not appear in any report.", untriggered.len());
     Ok(if untriggered.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })

@@ -15,11 +15,7 @@ use std::path::Path;
 /// # Errors
 /// Returns an error if the file is not output from these commands, or has results for mutants or variants that do not
 /// exist.
-pub fn lines(
-    course: &Course,
-    file: &Path,
-    results_by_package: &mut ResultsByPackage,
-) -> Result<(), CliError> {
+pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -> Result<(), CliError> {
     let mutants = corpus::mutants(&course.files)?;
     let variants = corpus::variants(&course.files)?;
     let mut origins = BTreeMap::new();
@@ -47,7 +43,7 @@ pub fn lines(
             Line::Mutant(line) => {
                 let mutant =
                     mutants.iter().find(|mutant| mutant.id == line.id).ok_or_else(|| unknown_id(&line.id))?;
-                let results = &mut results_by_package.entry(line.package.clone()).or_default().mutants;
+                let results = &mut all_results.entry(line.package.clone()).or_default().mutants;
                 let result = MutantResult::new(&line, mutant).with_costs(&line, &points);
                 replace(results, origin(&line.package)?, result);
             }
@@ -56,7 +52,7 @@ pub fn lines(
                     .iter()
                     .find(|variant| variant.id == line.id)
                     .ok_or_else(|| unknown_id(&line.id))?;
-                let results = &mut results_by_package.entry(line.package.clone()).or_default().variants;
+                let results = &mut all_results.entry(line.package.clone()).or_default().variants;
                 replace(results, origin(&line.package)?, VariantResult::new(&line, variant));
             }
             Line::End { .. } => {}
@@ -69,7 +65,7 @@ pub fn lines(
 ///
 /// # Errors
 /// Returns an error if the file is not a soak report, or names a scenario that does not exist.
-pub fn soak(course: &Course, file: &Path, results_by_package: &mut ResultsByPackage) -> Result<(), CliError> {
+pub fn soak(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -> Result<(), CliError> {
     let format_error = |reason: &str| wrong_format_error(file, "cargo labs soak --format json", reason);
     let report: Report =
         serde_json::from_str(&read(file)?).map_err(|error| format_error(&error.to_string()))?;
@@ -85,11 +81,7 @@ pub fn soak(course: &Course, file: &Path, results_by_package: &mut ResultsByPack
             .ok_or_else(|| format_error(&format!("unknown scenario {}", totals.name)))?;
         let failures = report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
         let failures = failures.map(|failing| failing.replay.clone()).collect();
-        replace(
-            &mut results_by_package.entry(package).or_default().soak,
-            &origin,
-            SoakResult { totals, failures },
-        );
+        replace(&mut all_results.entry(package).or_default().soak, &origin, SoakResult { totals, failures });
     }
     Ok(())
 }

@@ -201,9 +201,9 @@ fn retain_results<T: Named>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&str) -> 
 }
 
 /// Removes the results for mutants and variants whose files were deleted.
-pub fn drop_deleted(files: &Files, results_by_package: &mut ResultsByPackage) {
+pub fn drop_deleted(files: &Files, all_results: &mut ResultsByPackage) {
     let exists = |folder: &str, id: &str| files.contains_key(&format!("{folder}/{id}.toml"));
-    for results in results_by_package.values_mut() {
+    for results in all_results.values_mut() {
         retain_results(&mut results.mutants, |id| exists(MUTANTS, id));
         retain_results(&mut results.variants, |id| exists(VARIANTS, id));
     }
@@ -236,9 +236,9 @@ pub fn load(files: &Files) -> Result<ResultsByPackage, CliError> {
 }
 
 /// Writes the results of every package.
-pub fn save(root: &Path, results_by_package: &ResultsByPackage) -> Result<(), CliError> {
+pub fn save(root: &Path, all_results: &ResultsByPackage) -> Result<(), CliError> {
     let folder = root.join(RESULTS);
-    for (package, results) in results_by_package {
+    for (package, results) in all_results {
         let path = folder.join(format!("{package}.json"));
         let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, results.to_json()));
         result.with_context(|| format!("cannot write {}", path.display()))?;

@@ -77,16 +77,14 @@ fn check_kv_command(words: &[&str], folder: &str) -> Option<String> {
     let variant: String = command[..1].to_uppercase() + &command[1..];
     let spellings = ["(", ",", " {"].map(|end| format!("\n    {variant}{end}"));
     if !text.contains(&format!("Command::new(\"{command}\")"))
-        && !spellings.iter().any(|components| text.contains(components))
+        && !spellings.iter().any(|form| text.contains(form))
     {
         return Some(format!("unknown command `cargo {program} {command}`"));
     }
     let has = |option: &str| {
         let field = format!(" {}: ", option.replace('-', "_"));
         let setting = option.replacen('-', ".", 1);
-        [format!("\"{option}\""), format!("\"{setting}\""), field]
-            .iter()
-            .any(|components| text.contains(components))
+        [format!("\"{option}\""), format!("\"{setting}\""), field].iter().any(|form| text.contains(form))
     };
     let mut unknown = words.iter().filter_map(|word| word.strip_prefix("--")).filter(|option| !has(option));
     unknown.next().map(|option| format!("`cargo {program} {command}` has no option --{option}"))

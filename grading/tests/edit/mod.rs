@@ -83,9 +83,9 @@ fn an_edit_finds_its_function_in_any_file() {
             .expect("the edit applies");
         assert!(texts.keys().eq([path]), "{texts:?}");
     }
-    let message = edit::apply(&[edit("Core", "Option", "")], &workspace_with("raft/tests/labs/main.rs"));
+    let result = edit::apply(&[edit("Core", "Option", "")], &workspace_with("raft/tests/labs/main.rs"));
     assert!(
-        message.is_err_and(|error| format!("{error:#}").contains("has this name")),
+        result.is_err_and(|error| format!("{error:#}").contains("has this name")),
         "tests are not edited"
     );
 }
@@ -178,10 +178,8 @@ fn layout_does_not_matter() {
         let old = rng.random_layout(&fragment);
         let positions: Vec<usize> =
             (0..body.len()).filter(|index| body[*index..].starts_with(&fragment)).collect();
-        match (
-            edit::apply(&[edit("main", &old, "new();")], &files(&[("a/src/main.rs", &source)])),
-            &positions[..],
-        ) {
+        let result = edit::apply(&[edit("main", &old, "new();")], &files(&[("a/src/main.rs", &source)]));
+        match (result.map_err(|error| format!("{error:#}")), &positions[..]) {
             (Ok(texts), [index]) => {
                 let mut expected = body.clone();
                 expected.splice(*index..index + fragment.len(), ["new();".to_owned()]);
@@ -192,16 +190,10 @@ fn layout_does_not_matter() {
                 replaced += 1;
             }
             (Err(error), []) => {
-                assert!(
-                    format!("{error:#}").contains("does not occur in this item"),
-                    "seed {seed}: {error:#}"
-                )
+                assert!(error.contains("does not occur in this item"), "seed {seed}: {error}")
             }
             (Err(error), several) if several.len() > 1 => {
-                assert!(
-                    format!("{error:#}").contains(&format!("occurs {} times", several.len())),
-                    "seed {seed}: {error:#}"
-                );
+                assert!(error.contains(&format!("occurs {} times", several.len())), "seed {seed}: {error}");
             }
             (result, positions) => panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}"),
         }

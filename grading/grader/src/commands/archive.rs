@@ -29,9 +29,9 @@ use std::process::ExitCode;
 /// Runs `archive`.
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let kit = files::read_workspace(&Workspace::current()?.root).map_err(CliError::failed)?;
-    let paths = files::paths_below(&store.path).map_err(CliError::failed)?;
-    let grades = files::read(&store.path, paths).map_err(CliError::failed)?;
+    let kit = files::read_workspace(&Workspace::current()?.root)?;
+    let paths = files::paths_below(&store.path)?;
+    let grades = files::read(&store.path, paths)?;
     let path = &arguments.file;
     write(path, &[("grades", &grades), ("kit", &kit)])
         .with_context(|| format!("cannot write {}", path.display()))?;
@@ -147,7 +147,7 @@ fn rehearse_run(
     arguments: &RehearseArguments,
 ) -> Result<Gradebook, CliError> {
     let copy = files::paths_below(&old.path).and_then(|paths| files::read(&old.path, paths));
-    copy.and_then(|copy| files::mirror(&copy, &new.path)).map_err(CliError::failed)?;
+    copy.and_then(|copy| files::mirror(&copy, &new.path))?;
     // Otherwise the run would list the changes too.
     let _ = std::fs::remove_file(new.path.join("grades.json"));
     let graded = old.students()?.into_iter().flat_map(|student| student.parts);

@@ -49,7 +49,7 @@ pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, folder: &Path) 
     tree.extend(student_files);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
-    files::mirror(&tree, folder).map_err(CliError::failed)?;
+    files::mirror(&tree, folder)?;
     // All checkouts share one target directory, so common crates are built only once.
     let target = targets::directory(&kit.root).join("checkouts");
     let config = folder.join(".cargo/config.toml");

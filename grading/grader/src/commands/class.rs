@@ -97,9 +97,9 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         true => SeedsByPart::secret(&prepared_kit.kit, &store, count)?,
         false => SeedsByPart::public(&prepared_kit.kit, count),
     };
-    let (class_list, matches) = match_submissions(&mut contents, &files, &rubric, &prepared_kit.kit)?;
-    if let Some(class_list) = class_list {
-        rubric.semicolons = class_list.semicolons;
+    let (roster, matches) = match_submissions(&mut contents, &files, &rubric, &prepared_kit.kit)?;
+    if let Some(roster) = roster {
+        rubric.semicolons = roster.semicolons;
     }
     Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &prepared_kit.parts)?;
     let submissions = machines::select_submissions(&arguments.machines, &store, contents.submissions)?;
@@ -117,21 +117,19 @@ fn match_submissions(
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
     rubric.notes.iter().for_each(|note| note!("{note}"));
     let zone = rubric.time_zone();
-    let without_zone = contents
-        .submissions
-        .iter_mut()
-        .map(|submission| submission.set_zone(&zone))
-        .filter(|was_changed| *was_changed)
-        .count();
-    if without_zone > 0 && rubric.zone.is_none() && !rubric.deadlines.is_empty() && rubric.notes.is_empty() {
+    let mut has_local_times = false;
+    for submission in &mut contents.submissions {
+        has_local_times |= submission.set_zone(&zone);
+    }
+    if has_local_times && rubric.zone.is_none() && !rubric.deadlines.is_empty() && rubric.notes.is_empty() {
         note!(
             "the platform's timestamps have no time zone, so they are interpreted in this machine's local time. To \
              set the course's time zone, add a line such as `zone = \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
-    let (class_list, times) = files.load(rubric)?;
+    let (roster, times) = files.load(rubric)?;
     if let Some(times) = times {
-        let owners = people::link(class_list.as_ref(), &contents.submissions);
+        let owners = people::link(roster.as_ref(), &contents.submissions);
         contents.notes.extend(times.apply(&mut contents.submissions, &owners));
     }
     if !rubric.deadlines.is_empty() {
@@ -141,11 +139,10 @@ fn match_submissions(
             .for_each(|submission| submission.find_time_inside(&kit.student_files));
     }
     // The times decide which of a team's submissions counts.
-    let matches = people::link(class_list.as_ref(), &contents.submissions);
-    let list_notes =
-        class_list.iter().flat_map(|class_list| class_list.notes.iter().chain(&class_list.deadline_notes));
+    let matches = people::link(roster.as_ref(), &contents.submissions);
+    let list_notes = roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));
     contents.notes.iter().chain(list_notes).chain(&matches.notes).for_each(|note| note!("{note}"));
-    Ok((class_list, matches))
+    Ok((roster, matches))
 }
 
 /// Returns the last part whose solution has been released. An earlier run's `--solved` still applies, because a release

@@ -36,7 +36,7 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     let old = by_id(old);
     let new = by_id(new);
     let mut out = String::new();
-    let mut has_dropped = 0;
+    let mut lower_count = 0;
     let mut unchanged = 0;
     let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
     for id in ids {
@@ -45,11 +45,11 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
                 None => unchanged += 1,
                 Some((text, is_lower)) => {
                     out.push_str(&text);
-                    has_dropped += usize::from(is_lower);
+                    lower_count += usize::from(is_lower);
                 }
             },
             (Some(_), None) => {
-                has_dropped += 1;
+                lower_count += 1;
                 let _ = writeln!(out, "! {id}: graded before, but not now");
             }
             (None, _) => {
@@ -57,14 +57,14 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
             }
         }
     }
-    let verdict = if has_dropped == 0 {
+    let verdict = if lower_count == 0 {
         "no grade is lower".to_owned()
     } else {
-        format!("lower grades: {has_dropped}, marked with !")
+        format!("lower grades: {lower_count}, marked with !")
     };
     let separator = if out.is_empty() { "" } else { "\n" };
     let _ = writeln!(out, "{separator}{unchanged} of {} unchanged; {verdict}.", old.len());
-    (out, has_dropped > 0)
+    (out, lower_count > 0)
 }
 
 /// Prints the grades, and the changes since `before`.

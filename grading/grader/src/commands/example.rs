@@ -23,12 +23,12 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
     let folder = &arguments.out;
     ensure_empty(folder, "Choose a different folder with --out")?;
     let kit = Kit::discover()?;
-    let class = submissions(&kit).map_err(CliError::failed)?;
+    let class = submissions(&kit)?;
     for (name, files) in &class {
         let folder = folder.join(name);
         std::fs::create_dir_all(&folder)
             .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
-        files::write(files, &folder).map_err(CliError::failed)?;
+        files::write(files, &folder)?;
     }
     say!(
         "{} contains {} submissions. To grade them:\n\n  cargo grade run {0} --out grades",

@@ -63,9 +63,8 @@ impl Regrade {
         let kit = Kit::discover()?;
         let is_graded = |part: &str| self.seeds.iter().any(|(graded_part, _)| graded_part == part);
 
-        let all_parts = kit.student_files.parts.iter().map(|part| part.lab.clone());
-        let parts: Vec<String> =
-            all_parts.filter(|part| is_graded(part) && is_selected(part, &options.parts)).collect();
+        let mut parts = kit.part_names();
+        parts.retain(|part| is_graded(part) && is_selected(part, &options.parts));
         if parts.is_empty() {
             return Err(CliError::usage(
                 "none of these parts has been graded yet. Grade them with `cargo grade run CLASS --part \

@@ -97,7 +97,7 @@ fn write_folder(gradebook: &Gradebook, pages: Vec<Vec<u8>>, folder: &Path) -> Re
     files.insert(LIST.to_owned(), writer.into_inner().map_err(|error| write_error(&error))?);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
-    files::write(&files, folder).map_err(CliError::failed)?;
+    files::write(&files, folder)?;
     if !without_address.is_empty() {
         note!("no email address for {}. Add addresses to the class list", without_address.join(", "));
     }
@@ -199,9 +199,9 @@ fn page_for(
             == (&other.part, other.points, &other.reason)
     };
     for other in others.filter_map(|index| rows.get(*index)) {
-        common.adjustments.retain(|adjustment| {
-            other.adjustments.iter().any(|other_adjustment| is_same(adjustment, other_adjustment))
-        });
+        common
+            .adjustments
+            .retain(|adjustment| other.adjustments.iter().any(|entry| is_same(adjustment, entry)));
         common.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
         common.late.retain(|part, cost| other.late.get(part) == Some(cost));
         common.late_days = None;

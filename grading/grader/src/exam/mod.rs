@@ -177,11 +177,8 @@ fn plant_bug(
 ) -> Result<anyhow::Result<String>, CliError> {
     let folder = folder.to_string_lossy();
     let seed = seed.to_string();
-    let plant_output = generator.run(
-        "hunt",
-        &[part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES],
-        checkout,
-    )?;
+    let arguments = [part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES];
+    let plant_output = generator.run("hunt", &arguments, checkout)?;
     if !plant_output.status.success() {
         return Ok(Err(command_error(&plant_output, "no bug could be planted")));
     }

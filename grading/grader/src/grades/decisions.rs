@@ -64,11 +64,8 @@ impl Decisions {
     pub fn merge(from: &[Store], destination: &Store) -> Result<(), CliError> {
         let mut decisions = Decisions::load(destination)?.0;
         for folder in from {
-            let new: Vec<Decision> = Decisions::load(folder)?
-                .0
-                .into_iter()
-                .filter(|decision| !decisions.contains(decision))
-                .collect();
+            let Decisions(mut new) = Decisions::load(folder)?;
+            new.retain(|decision| !decisions.contains(decision));
             decisions.extend(new);
         }
         if decisions.is_empty() {

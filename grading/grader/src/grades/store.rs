@@ -145,7 +145,7 @@ impl Store {
             return Ok(Files::new());
         }
         let folder = self.path.join("taken").join(hash);
-        let paths = files::paths_below(&folder).map_err(CliError::failed)?;
+        let paths = files::paths_below(&folder)?;
         files::read(&folder, paths).map_err(CliError::failed)
     }
 
@@ -166,7 +166,7 @@ impl Store {
         let hash = hash(files);
         let folder = self.path.join("taken").join(&hash);
         std::fs::create_dir_all(&folder).map_err(|error| write_error(&folder, &error))?;
-        labs::files::mirror(files, &folder).map_err(CliError::failed)?;
+        labs::files::mirror(files, &folder)?;
         Ok(hash)
     }
 

@@ -116,13 +116,8 @@ fn base_id(submission: &Submission) -> String {
 }
 
 fn assign_id(submission: &Submission, names: &BTreeMap<String, usize>, ids: &mut Ids) -> String {
-    let words: Vec<&str> = submission
-        .submitters
-        .iter()
-        .take(1)
-        .flat_map(|identity| &identity.identifiers)
-        .map(String::as_str)
-        .collect();
+    let identifiers = submission.submitters.iter().take(1).flat_map(|identity| &identity.identifiers);
+    let words: Vec<&str> = identifiers.map(String::as_str).collect();
     let first = base_id(submission);
     // If two names map to the same ID (文 and 闻 are both `wen`), both get a suffix: a number or a hash of the name. If
     // only the second one did, a later submission could take over another student's ID, and with it their grades.

@@ -219,19 +219,17 @@ impl Affixes {
             };
             pieces.into_iter().filter(shared).max_by_key(|piece| piece.len()).unwrap_or_default().to_owned()
         };
-        let separator_offsets =
-            |name: &&'_ str| name.match_indices(SEPARATORS).map(|(index, _)| index).collect::<Vec<_>>();
-        let before = names
-            .iter()
-            .flat_map(|name| separator_offsets(name).into_iter().map(|index| &name[..=index]))
-            .collect();
-        let after = names
-            .iter()
-            .flat_map(|name| separator_offsets(name).into_iter().map(|index| &name[index..]))
-            .collect();
+        let mut prefixes = BTreeSet::new();
+        let mut suffixes = BTreeSet::new();
+        for name in names {
+            for (index, _) in name.match_indices(SEPARATORS) {
+                prefixes.insert(&name[..=index]);
+                suffixes.insert(&name[index..]);
+            }
+        }
         Affixes {
-            prefix: longest(before, |name, piece| name.starts_with(piece)),
-            suffix: longest(after, |name, piece| name.ends_with(piece)),
+            prefix: longest(prefixes, |name, piece| name.starts_with(piece)),
+            suffix: longest(suffixes, |name, piece| name.ends_with(piece)),
         }
     }
 

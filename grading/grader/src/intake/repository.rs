@@ -219,10 +219,8 @@ struct KillOnDrop {
 
 impl KillOnDrop {
     fn output(&mut self) -> Box<dyn Read> {
-        self.child
-            .stdout
-            .take()
-            .map_or_else(|| Box::new(io::empty()) as Box<dyn Read>, |output| Box::new(output))
+        let Some(stdout) = self.child.stdout.take() else { return Box::new(io::empty()) };
+        Box::new(stdout)
     }
 }
 

@@ -248,7 +248,7 @@ impl QuizGenerator {
         let handout = Handout { solved: Some(part), ..Handout::default() };
         let files = starter::generate(&self.kit.root, &handout).map_err(CliError::usage)?;
         let folder = targets::directory(&self.kit.root).join("interview");
-        files::mirror(&files, &folder).map_err(CliError::failed)?;
+        files::mirror(&files, &folder)?;
         Ok(folder)
     }
 

@@ -73,10 +73,10 @@ impl ClassList {
     pub fn load(path: &Path, rubric: &Rubric) -> anyhow::Result<ClassList> {
         let (text, name) = super::read(path)?;
         let result = ClassList::parse_with_lines(&text, Some(rubric));
-        let (mut class_list, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
-        class_list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
-        class_list.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
-        Ok(class_list)
+        let (mut roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
+        roster.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
+        roster.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
+        Ok(roster)
     }
 
     /// Parses the text of the file.
@@ -84,7 +84,7 @@ impl ClassList {
     /// # Errors
     /// See [`ClassList::load`]. The message is meant to be appended to the file name.
     pub fn parse(text: &str) -> anyhow::Result<ClassList> {
-        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(class_list, _)| class_list)
+        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(roster, _)| roster)
     }
 
     /// Like [`ClassList::parse`], but also returns each person's line number. Without a rubric, deadlines are not read.
@@ -98,12 +98,10 @@ impl ClassList {
         let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
         let semicolons = table.delimiter == b';';
         let teams_known = teams.is_some();
-        let mut class_list = ClassList { semicolons, teams_known, ..ClassList::default() };
+        let mut roster = ClassList { semicolons, teams_known, ..ClassList::default() };
         let mut lines: Vec<u64> = Vec::new();
-        class_list
-            .notes
-            .extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
-        class_list.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
+        roster.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
+        roster.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
         let mut staff = 0;
         let mut roles = BTreeSet::new();
         for row in &table.rows {
@@ -123,12 +121,8 @@ impl ClassList {
                 .iter()
                 .try_for_each(|columns| columns.apply(row, &mut person))
                 .map_err(with_line_number)?;
-            match class_list
-                .people
-                .iter()
-                .position(|other| other.id.to_lowercase() == person.id.to_lowercase())
-            {
-                Some(index) if class_list.people[index] == person => {}
+            match roster.people.iter().position(|other| other.id.to_lowercase() == person.id.to_lowercase()) {
+                Some(index) if roster.people[index] == person => {}
                 Some(index) => {
                     bail!(
                         ", line {line}: {} also appears on line {} with different data. Delete one of the lines",
@@ -138,27 +132,27 @@ impl ClassList {
                 }
                 None => {
                     lines.push(line);
-                    class_list.people.push(person);
+                    roster.people.push(person);
                 }
             }
         }
         if staff > 0 {
             let people = if staff == 1 { "1 person".to_owned() } else { format!("{staff} people") };
-            class_list.notes.push(format!(": skipped {people} with a staff role"));
+            roster.notes.push(format!(": skipped {people} with a staff role"));
         }
-        class_list.notes.extend(roles.iter().map(|role| {
+        roster.notes.extend(roles.iter().map(|role| {
             format!(
                 ": unknown role `{role}`; people with this role count as students. If they are staff, \
                 delete their lines"
             )
         }));
-        let questions = teams::assign(&mut class_list.people, table.columns.has_group_lists(), teams);
-        let questions = questions.into_iter().chain(teams::similar_names_note(&class_list.people));
-        class_list.notes.extend(questions.map(|question| format!(": {question}")));
-        if class_list.people.is_empty() {
+        let questions = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
+        let questions = questions.into_iter().chain(teams::similar_names_note(&roster.people));
+        roster.notes.extend(questions.map(|question| format!(": {question}")));
+        if roster.people.is_empty() {
             bail!(" contains no students. Add a line for each student below the header row");
         }
-        Ok((class_list, lines))
+        Ok((roster, lines))
     }
 }
 

@@ -77,9 +77,7 @@ impl Index {
     /// # Errors
     /// Returns the candidates if the owner is ambiguous and only the instructor can decide.
     pub(crate) fn find(&self, platform: Platform, identity: &Identity) -> Result<People, People> {
-        let Some((_, names, groups)) =
-            self.by_platform.iter().find(|(known_platform, ..)| *known_platform == platform)
-        else {
+        let Some((_, names, groups)) = self.by_platform.iter().find(|(key, ..)| *key == platform) else {
             return Ok(People::new());
         };
         let person = |word: &String| {

@@ -28,15 +28,15 @@ pub struct MatchedStudent {
 }
 
 /// Finds each student's submission. Without a class list, the class consists of everyone who submitted.
-pub fn link(class_list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
-    let Some(class_list) = class_list else { return link_without_list(submissions) };
-    let index = Index::new(&class_list.people);
+pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
+    let Some(roster) = roster else { return link_without_list(submissions) };
+    let index = Index::new(&roster.people);
     let mut matches = MatchedClass::default();
     // The flag is true if the student submitted it personally, and false if another group member did.
     let mut by_person: BTreeMap<usize, Vec<(&Submission, bool)>> = BTreeMap::new();
-    let submitters = owners(&index, class_list, submissions, &mut matches.notes);
-    let groups: Vec<String> = class_list.people.iter().map(|person| normalize(&person.group)).collect();
-    let doubtful = doubtful_teams(&groups, &submitters, class_list, &mut matches.notes);
+    let submitters = owners(&index, roster, submissions, &mut matches.notes);
+    let groups: Vec<String> = roster.people.iter().map(|person| normalize(&person.group)).collect();
+    let doubtful = doubtful_teams(&groups, &submitters, roster, &mut matches.notes);
     for (submission, submitters) in submissions.iter().zip(submitters) {
         if submitters.is_empty() {
             matches.unmatched.push(submission.id.clone());
@@ -51,7 +51,7 @@ pub fn link(class_list: Option<&ClassList>, submissions: &[Submission]) -> Match
         }
     }
     let mut reported = BTreeSet::new();
-    for (index, person) in class_list.people.iter().enumerate() {
+    for (index, person) in roster.people.iter().enumerate() {
         let mut candidates = by_person.remove(&index).unwrap_or_default();
         candidates
             .sort_by_key(|(submission, _)| (submission.submitted_at, submission.number, &submission.id));
@@ -110,7 +110,7 @@ pub fn link(class_list: Option<&ClassList>, submissions: &[Submission]) -> Match
 fn doubtful_teams(
     groups: &[String],
     owners: &[BTreeSet<usize>],
-    class_list: &ClassList,
+    roster: &ClassList,
     notes: &mut Vec<String>,
 ) -> BTreeSet<String> {
     /// The instructor must check groups that are larger than this or have too many separate submissions.
@@ -118,14 +118,14 @@ fn doubtful_teams(
     const MAX_SEPARATE_SUBMISSIONS: usize = 2;
     let mut doubtful = BTreeSet::new();
     let distinct_groups: BTreeSet<&String> = groups.iter().filter(|group| !group.is_empty()).collect();
-    for group in distinct_groups.into_iter().filter(|_| !class_list.teams_known) {
+    for group in distinct_groups.into_iter().filter(|_| !roster.teams_known) {
         let members: Vec<usize> = (0..groups.len()).filter(|index| groups[*index] == *group).collect();
         let separate_count =
             members.iter().filter(|index| owners.iter().any(|owners| owners.iter().eq([*index]))).count();
         if separate_count > MAX_SEPARATE_SUBMISSIONS
             || (separate_count > 0 && members.len() > MAX_TEAM_MEMBERS)
         {
-            let name = &class_list.people[members[0]].group;
+            let name = &roster.people[members[0]].group;
             notes.push(format!(
                 "It is unclear whether `{name}` is a team: {separate_count} of its {} members submitted separately. For now, \
                  each of them is graded on their own submission. If it is a team, add `teams = \"{name}\"` to \
@@ -141,7 +141,7 @@ fn doubtful_teams(
 /// Returns the actual submitters of each submission, excluding their other group members.
 fn owners(
     index: &Index,
-    class_list: &ClassList,
+    roster: &ClassList,
     submissions: &[Submission],
     notes: &mut Vec<String>,
 ) -> Vec<BTreeSet<usize>> {
@@ -178,7 +178,7 @@ fn owners(
                 Ok(people) => owners.extend(people),
                 Err(candidates) => {
                     let names: Vec<String> =
-                        candidates.iter().map(|index| class_list.people[*index].display_name()).collect();
+                        candidates.iter().map(|index| roster.people[*index].display_name()).collect();
                     notes.push(format!(
                         "{} may belong to {}, so it does not count yet. To assign it, enter `{}` in the \
                          student's `login` column.",
@@ -191,7 +191,7 @@ fn owners(
         }
         all_owners.push(owners);
     }
-    unassign_namesakes(index, class_list, submissions, &mut all_owners, notes);
+    unassign_namesakes(index, roster, submissions, &mut all_owners, notes);
     all_owners
 }
 
@@ -199,7 +199,7 @@ fn owners(
 /// number, but the class list may contain only one of them.
 fn unassign_namesakes(
     index: &Index,
-    class_list: &ClassList,
+    roster: &ClassList,
     submissions: &[Submission],
     owners: &mut [BTreeSet<usize>],
     notes: &mut Vec<String>,
@@ -210,7 +210,7 @@ fn unassign_namesakes(
         }
         _ => None,
     };
-    for (person, entry) in class_list.people.iter().enumerate() {
+    for (person, entry) in roster.people.iter().enumerate() {
         let claims: Vec<usize> = (0..owners.len())
             .filter(|index| owners[*index].iter().eq([&person]) && number(index).is_some())
             .collect();

@@ -62,12 +62,12 @@ impl Kit {
             starter::generate(root, &Handout::default())
         };
         let starter = starter.map_err(CliError::usage)?;
-        let cores = files::read(root, [CORES.to_owned()]).map_err(CliError::failed)?;
+        let cores = files::read(root, [CORES.to_owned()])?;
         let student_files =
             StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
         let paths = student_files.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
-        let reference = files::read(root, paths).map_err(CliError::failed)?;
-        let version = fingerprint::code(&starter).map_err(CliError::failed)?;
+        let reference = files::read(root, paths)?;
+        let version = fingerprint::code(&starter)?;
         Ok(Kit { root: root.to_owned(), starter, cores, student_files, reference, version })
     }
 
@@ -79,9 +79,14 @@ impl Kit {
     pub fn for_files(&self, files: &Files) -> Result<Kit, CliError> {
         let mut kit = self.clone();
         if files.contains_key(OWN_CORE) {
-            kit.student_files = starter::open::convert(&mut kit.starter).map_err(CliError::failed)?;
+            kit.student_files = starter::open::convert(&mut kit.starter)?;
         }
         Ok(kit)
+    }
+
+    /// Returns the names of the parts, in course order.
+    pub(crate) fn part_names(&self) -> Vec<String> {
+        self.student_files.parts.iter().map(|part| part.lab.clone()).collect()
     }
 
     /// Returns the starter's version of the files that students write.

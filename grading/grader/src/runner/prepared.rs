@@ -133,11 +133,8 @@ impl KitArtifacts {
     /// Records that the reference passed under these conditions, along with its running times.
     pub fn record_reference(&self, conditions: &[PartConditions], times: &ReferenceTimes) {
         let mut passed = self.load_record();
-        let new: Vec<PartConditions> = conditions
-            .iter()
-            .filter(|part_conditions| !passed.conditions.contains(part_conditions))
-            .cloned()
-            .collect();
+        let mut new = conditions.to_vec();
+        new.retain(|part| !passed.conditions.contains(part));
         passed.conditions.extend(new);
         passed.times.extend(times.clone());
         // If this cannot be written, the reference is graded again next time.

@@ -38,8 +38,8 @@ type Secrets = BTreeMap<String, SecretSeeds>;
 impl SeedsByPart {
     /// Returns the seeds that students also run on their own machines.
     pub fn public(kit: &Kit, count: u64) -> SeedsByPart {
-        let parts = kit.student_files.parts.iter().map(|part| part.lab.clone());
-        SeedsByPart(parts.map(|part| (part, Seeds { first: 0, count, secret: false })).collect())
+        let seeds = Seeds { first: 0, count, secret: false };
+        SeedsByPart(kit.part_names().into_iter().map(|part| (part, seeds)).collect())
     }
 
     /// Returns this grades folder's secret seeds, generating any that are missing.
@@ -67,12 +67,10 @@ impl SeedsByPart {
     /// Reuses the seeds of earlier runs. If a final run covered only some of the students, its seeds apply to all.
     pub fn reuse(seeds: impl IntoIterator<Item = (String, Seeds)>) -> SeedsByPart {
         let mut by_part = BTreeMap::new();
-        for (part, part_seeds) in seeds {
-            let existing: &mut Seeds = by_part.entry(part).or_insert(part_seeds);
-            if (part_seeds.secret, part_seeds.count, part_seeds.first)
-                > (existing.secret, existing.count, existing.first)
-            {
-                *existing = part_seeds;
+        for (part, new) in seeds {
+            let existing: &mut Seeds = by_part.entry(part).or_insert(new);
+            if (new.secret, new.count, new.first) > (existing.secret, existing.count, existing.first) {
+                *existing = new;
             }
         }
         SeedsByPart(by_part)

@@ -45,16 +45,13 @@ impl Options {
     /// # Errors
     /// Returns an error if an option is invalid or not supported on this machine.
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
-        let known_parts: Vec<String> = kit.student_files.parts.iter().map(|part| part.lab.clone()).collect();
+        let known_parts = kit.part_names();
         let is_selected = |part_name: &&String| match &self.parts[..] {
             [] => !OPTIONAL_PARTS.contains(&part_name.as_str()),
             parts => parts.iter().any(|part| part_name.starts_with(part.as_str())),
         };
-        let unknown = self
-            .parts
-            .iter()
-            .find(|part| !known_parts.iter().any(|graded| graded.starts_with(part.as_str())));
-        if let Some(unknown) = unknown {
+        let is_unknown = |prefix: &&String| !known_parts.iter().any(|part| part.starts_with(*prefix));
+        if let Some(unknown) = self.parts.iter().find(is_unknown) {
             return Err(CliError::usage(suggest::unknown_prefix(unknown, &known_parts)));
         }
         kit.released_raft(self.solved.as_deref())?;
@@ -191,14 +188,14 @@ impl Session<'_> {
         self.bar.set_message("grading the reference solution first");
         self.bar.set_length(self.tests.len() as u64);
         let approved = self.tests.iter().map(|test| test.part.clone()).collect();
-        let submitted_files = SubmittedFiles {
+        let submission = SubmittedFiles {
             files: self.grader.kit.reference.clone(),
             approved,
             ..SubmittedFiles::default()
         };
         let tests: Vec<&Test> = self.tests.iter().collect();
         let progress = |_: &TestResult| self.bar.inc(1);
-        let results = self.grader.grade(workshop, &tests, &submitted_files, progress)?;
+        let results = self.grader.grade(workshop, &tests, &submission, progress)?;
         let Some(failed) = results.iter().find(|result| result.status != Status::Passed) else {
             let run = |test: &Test, result: &TestResult| {
                 result.duration.as_secs_f64() * 1_000.0 / self.grader.seeds.for_part(&test.part).count as f64
@@ -258,8 +255,8 @@ impl Session<'_> {
                 self.grade_attempts(workshop, submission, &newest)?;
                 self.save(&newest, true)
             }
-            Work::Stored(submitted_files, parts) | Work::Earlier(submitted_files, parts) => {
-                let results = self.grade_parts(workshop, submitted_files.clone(), parts, &[])?;
+            Work::Stored(submission, parts) | Work::Earlier(submission, parts) => {
+                let results = self.grade_parts(workshop, submission.clone(), parts, &[])?;
                 self.save(&results, matches!(work, Work::Stored(..)))
             }
         }
@@ -269,19 +266,19 @@ impl Session<'_> {
     fn grade_parts(
         &self,
         workshop: &Workshop,
-        mut submitted_files: SubmittedFiles,
+        mut submission: SubmittedFiles,
         parts: &[String],
         cached: &[Student],
     ) -> Result<Student, CliError> {
-        let files = hash(&submitted_files.files);
-        let mut student = Student { id: submitted_files.id.clone(), ..Student::default() };
+        let files = hash(&submission.files);
+        let mut student = Student { id: submission.id.clone(), ..Student::default() };
         for (part, result) in
             cached.iter().flat_map(|cached| &cached.parts).filter(|(part, _)| parts.contains(part))
         {
             // Retries ungraded tests, because the machine problem may have been temporary.
             if !result.has_ungraded_tests()
                 && result.files == files
-                && result.notes == submitted_files.notes
+                && result.notes == submission.notes
                 && result.conditions == self.conditions(part)
             {
                 student.parts.insert(part.clone(), result.clone());
@@ -293,17 +290,17 @@ impl Session<'_> {
         if tests.is_empty() {
             return Ok(student);
         }
-        self.bar.set_message(submitted_files.id.clone());
-        self.store.save_files(&submitted_files.files)?;
-        submitted_files.approved =
-            self.decisions.approved_parts(&submitted_files.id, parts.iter(), &files, &submitted_files.notes);
-        let results = self.grader.grade(workshop, &tests, &submitted_files, |_| self.bar.inc(1))?;
+        self.bar.set_message(submission.id.clone());
+        self.store.save_files(&submission.files)?;
+        submission.approved =
+            self.decisions.approved_parts(&submission.id, parts.iter(), &files, &submission.notes);
+        let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
         for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let part = tests[0].part.clone();
             let is_of_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
             let results = results.iter().filter(is_of_part).cloned().collect();
             let conditions = self.conditions(&part);
-            let notes = submitted_files.notes.clone();
+            let notes = submission.notes.clone();
             student
                 .parts
                 .insert(part, PartResult { conditions, files: files.clone(), notes, results, ceiling: None });
@@ -362,16 +359,16 @@ impl Session<'_> {
             let grade = |version: &SubmissionTime, parts: &[String]| {
                 let old = stored.iter().find(|old| old.submitted == *version);
                 let old = old.and_then(|old| old.results.parts.values().next());
-                let submitted_files = match (old, &history, &version.commit) {
+                let submission = match (old, &history, &version.commit) {
                     (Some(old), ..) => Some(SubmittedFiles::from_stored(self.store, id, old)?),
                     (_, Some(history), Some(commit)) => history
                         .files(commit, &kit.student_files)
                         .map(|files| SubmittedFiles::new(id, files, kit)),
                     _ => None,
                 };
-                let Some(submitted_files) = submitted_files else { return Ok(None) };
+                let Some(submission) = submission else { return Ok(None) };
                 self.bar.inc_length(self.tests.len() as u64);
-                let results = self.grade_parts(workshop, submitted_files, parts, &cached)?;
+                let results = self.grade_parts(workshop, submission, parts, &cached)?;
                 cached.push(results.clone());
                 Ok::<_, CliError>(Some(results))
             };

@@ -121,18 +121,18 @@ impl Grader {
         &self,
         workshop: &Workshop,
         tests: &[&Test],
-        submitted_files: &SubmittedFiles,
+        submission: &SubmittedFiles,
         mut progress: impl FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         let (approved, others): (Vec<&Test>, Vec<&Test>) =
-            tests.iter().partition(|test| submitted_files.approved.contains(&test.part));
+            tests.iter().partition(|test| submission.approved.contains(&test.part));
         let mut results = Vec::new();
         for (tests, is_approved) in [(approved, true), (others, false)] {
             if !tests.is_empty() {
                 results.extend(self.grade_subset(
                     workshop,
                     &tests,
-                    submitted_files,
+                    submission,
                     is_approved,
                     &mut progress,
                 )?);
@@ -147,15 +147,15 @@ impl Grader {
         &self,
         workshop: &Workshop,
         tests: &[&Test],
-        submitted_files: &SubmittedFiles,
+        submission: &SubmittedFiles,
         is_approved: bool,
         progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
-        if let Some(reason) = submitted_files.review_reason.as_ref().filter(|_| !is_approved) {
+        if let Some(reason) = submission.review_reason.as_ref().filter(|_| !is_approved) {
             let held_result = |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
             return Ok(tests.iter().map(held_result).inspect(progress).collect());
         }
-        let kit = self.kit.for_files(&submitted_files.files)?;
+        let kit = self.kit.for_files(&submission.files)?;
         let seeded: Vec<(&Test, Seeds)> =
             tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
         let budget = match is_approved {
@@ -165,44 +165,33 @@ impl Grader {
         let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), progress };
         let (files, held_files) = if is_approved {
-            (submitted_files.files.clone(), BTreeMap::new())
+            (submission.files.clone(), BTreeMap::new())
         } else {
-            split_held_files(&submitted_files.files)
+            split_held_files(&submission.files)
         };
-        let submitted_files = &SubmittedFiles { files, ..submitted_files.clone() };
-        let review_reason = |test: &&&Test| {
-            let required_files = kit.required_files(&test.part);
-            held_files
-                .iter()
-                .find(|(path, _)| required_files.contains(&path.as_str()))
-                .map(|(_, reason)| reason.clone())
-        };
+        let submission = &SubmittedFiles { files, ..submission.clone() };
+
         let all_tests = tests;
         let mut tests = Vec::new();
         for test in all_tests {
-            match review_reason(&test) {
-                Some(reason) => results.record(TestResult::not_passed(test, Status::NotGraded, &reason)),
+            match first_required(&kit, test, &held_files) {
+                Some(reason) => results.record(TestResult::not_passed(test, Status::NotGraded, reason)),
                 None => tests.push(*test),
             }
         }
         for project in kit.projects() {
             let project_tests: Vec<&Test> =
                 tests.extract_if(.., |test| kit.project_of(&test.part) == Some(project)).collect();
-            self.run(
-                context,
-                Product::Project(project),
-                &project_tests,
-                &submitted_files.files,
-                &mut |result| results.record(result),
-            )?;
+            let mut on_result = |result| results.record(result);
+            self.run(context, Product::Project(project), &project_tests, &submission.files, &mut on_result)?;
         }
         let (raft_tests, service_tests): (Vec<&Test>, Vec<&Test>) =
             tests.iter().partition(|test| kit.needs_only_raft(&test.part));
         let mut on_result = |result| results.record(result);
-        self.run(context, Product::Cores, &raft_tests, &submitted_files.files, &mut on_result)?;
-        self.run(context, SERVICE, &service_tests, &submitted_files.files, &mut on_result)?;
+        self.run(context, Product::Cores, &raft_tests, &submission.files, &mut on_result)?;
+        self.run(context, SERVICE, &service_tests, &submission.files, &mut on_result)?;
         let mut results = results.by_test;
-        self.retry_with_reference(context, &service_tests, submitted_files, &mut results)?;
+        self.retry_with_reference(context, &service_tests, submission, &mut results)?;
         let result = |test: &&Test| {
             let unknown = || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
             results.remove(&test.name).unwrap_or_else(unknown)
@@ -228,16 +217,10 @@ impl Grader {
             tests.iter().for_each(|test| on_result(TestResult::not_passed(test, Status::NotGraded, &reason)));
             return Ok(());
         }
-        let error = |test: &Test| {
-            let required_files = kit.required_files(&test.part);
-            compile_errors
-                .iter()
-                .find(|(path, _)| required_files.contains(&path.as_str()))
-                .map(|(_, error)| error)
-        };
+
         let mut runnable = Vec::new();
         for test in tests {
-            match error(test) {
+            match first_required(kit, test, &compile_errors) {
                 Some(error) => on_result(does_not_compile(test, error)),
                 None => runnable.push(*test),
             }
@@ -259,7 +242,7 @@ impl Grader {
         &self,
         context: &mut GradingContext<'_>,
         tests: &[&Test],
-        submitted_files: &SubmittedFiles,
+        submission: &SubmittedFiles,
         results: &mut BTreeMap<String, TestResult>,
     ) -> Result<(), CliError> {
         let kit = context.kit;
@@ -269,11 +252,11 @@ impl Grader {
         let failed =
             |test: &&&Test| results.get(&test.name).is_some_and(|result| result.status == Status::Failed);
         let retries: Vec<&Test> = tests.iter().filter(needs_released_files).filter(failed).copied().collect();
-        let is_same = released.iter().all(|(path, bytes)| submitted_files.files.get(path) == Some(bytes));
+        let is_same = released.iter().all(|(path, bytes)| submission.files.get(path) == Some(bytes));
         if retries.is_empty() || is_same {
             return Ok(());
         }
-        let mut files = submitted_files.files.clone();
+        let mut files = submission.files.clone();
         files.extend(released);
         self.run(context, SERVICE, &retries, &files, &mut |result| {
             if result.status == Status::Passed {
@@ -314,6 +297,12 @@ fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
         false
     });
     (files, held_files)
+}
+
+/// Returns the problem of the first file that a test needs, if any of them has one.
+fn first_required<'a, T>(kit: &Kit, test: &Test, problems: &'a BTreeMap<String, T>) -> Option<&'a T> {
+    let required = kit.required_files(&test.part);
+    problems.iter().find(|(path, _)| required.contains(&path.as_str())).map(|(_, problem)| problem)
 }
 
 fn does_not_compile(test: &Test, error: &CompileError) -> TestResult {

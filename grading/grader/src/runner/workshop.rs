@@ -214,7 +214,7 @@ impl Workshop {
         let root = self.path.join("tree");
         let mut tree = kit.starter.clone();
         tree.extend(kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())));
-        labs::files::mirror(&tree, &root).map_err(CliError::failed)?;
+        labs::files::mirror(&tree, &root)?;
         // The first build in a workshop includes all dependencies.
         let marker = self.path.join(BUILT_MARKER);
         let time = if marker.exists() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };

@@ -49,7 +49,7 @@ struct Outcome {
 /// Returns an error if a submission does not match the kit, or if the kit or the machine is at fault.
 pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
-    let mut submissions = hostile::load_all(&kit).map_err(CliError::failed)?;
+    let mut submissions = hostile::load_all(&kit)?;
     submissions
         .retain(|hostile| arguments.only.as_ref().is_none_or(|name| hostile.name.starts_with(name.as_str())));
     if submissions.is_empty() {
@@ -65,11 +65,7 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     };
     if arguments.quick {
         for hostile in &submissions {
-            report(
-                &hostile.name,
-                &check_source(&kit, hostile, &targets).map_err(CliError::failed)?,
-                Instant::now(),
-            );
+            report(&hostile.name, &check_source(&kit, hostile, &targets)?, Instant::now());
         }
     } else {
         let sandbox = arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
@@ -137,12 +133,8 @@ impl Class {
 
 /// Returns the first test of the part to which a file belongs.
 fn first_test_for(grader: &Grader, file: &str) -> Result<Test, CliError> {
-    let part = grader
-        .kit
-        .student_files
-        .parts
-        .iter()
-        .find(|part| part.files.iter().any(|part_file| part_file == file));
+    let parts = &grader.kit.student_files.parts;
+    let part = parts.iter().find(|part| part.files.iter().any(|path| path == file));
     let tests = grader.artifacts.tests();
     let test = tests.into_iter().find(|test| part.is_some_and(|part| part.lab == test.part));
     test.ok_or_else(|| CliError::failed(format!("no test needs {file}")))
@@ -156,13 +148,13 @@ fn grade(
     targets: &Targets,
 ) -> Result<Outcome, CliError> {
     let test = first_test_for(grader, &hostile.file)?;
-    let files = hostile.files(&grader.kit, &test.name, targets).map_err(CliError::failed)?;
-    let class = Class::new(hostile, &files).map_err(CliError::failed)?;
+    let files = hostile.files(&grader.kit, &test.name, targets)?;
+    let class = Class::new(hostile, &files)?;
     if let Some(message) = class.misattributed {
         return Ok(Outcome { is_ok: false, message });
     }
-    let submitted_files = SubmittedFiles::extract(&class.submission, &grader.kit);
-    let results = grader.grade(workshop, &[&test], &submitted_files, |_| ())?;
+    let submission = SubmittedFiles::extract(&class.submission, &grader.kit);
+    let results = grader.grade(workshop, &[&test], &submission, |_| ())?;
     let result =
         results.first().ok_or_else(|| CliError::failed(format!("{} has no result", hostile.name)))?;
     if result.status == Status::Passed {
@@ -178,12 +170,12 @@ fn grade(
 
 /// Grades the reference solution, whose result must not be affected by the submissions before it.
 fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliError> {
-    let submitted_files = SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
+    let submission = SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
     let tests = [
         first_test_for(grader, "raft/src/core/election.rs")?,
         first_test_for(grader, "kvserver/src/alone.rs")?,
     ];
-    let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &submitted_files, |_| ())?;
+    let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &submission, |_| ())?;
     let failed = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
         is_ok: failed.is_none(),

@@ -92,18 +92,14 @@ fn extensions_are_read_in_days_hours_and_dates() {
         // An extension never shortens a deadline.
         ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", unchanged]),
     ] {
-        let class_list = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
+        let roster = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
         let due = |person: usize| {
-            super::PARTS.map(|part| {
-                class_list.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone())
-            })
+            super::PARTS
+                .map(|part| roster.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
         };
         assert_eq!(due(0), expected.map(|time| berlin(&format!("2026-{time}"))), "{title}");
         assert_eq!(due(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
-        assert!(
-            class_list.deadline_notes[0].contains(&format!("`{title}` is read as an exten")),
-            "{class_list:?}"
-        );
+        assert!(roster.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{roster:?}");
     }
 }
 
@@ -116,8 +112,8 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
         ("extension", "yes"),
         ("lab5 extension", "2"),
     ] {
-        let class_list = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
-        assert!(class_list.deadline_notes[0].contains("is not used"), "{class_list:?}");
+        let roster = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
+        assert!(roster.deadline_notes[0].contains("is not used"), "{roster:?}");
     }
     let error = error_message(class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric));
     assert!(

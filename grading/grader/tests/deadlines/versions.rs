@@ -51,11 +51,8 @@ fn a_late_day_ends_at_the_deadlines_local_time() {
         ("2027-03-27T23:59:00", "2027-03-29 00:30", 8.0),
     ] {
         let rubric = rubric(&format!("late = \"10% a day\"\ndeadline = {deadline}"));
-        assert_eq!(
-            grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]).points(),
-            [expected; 3],
-            "{submitted_at}"
-        );
+        let graded = grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]);
+        assert_eq!(graded.points(), [expected; 3], "{submitted_at}");
     }
 }
 
@@ -65,11 +62,8 @@ fn late_days_begin_after_the_grace_period() {
     for (submitted_at, expected) in
         [("2026-10-02 00:14", 10.0), ("2026-10-02 00:15", 9.0), ("2026-10-03 00:10", 9.0)]
     {
-        assert_eq!(
-            grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]).points()[0],
-            expected,
-            "{submitted_at}"
-        );
+        let graded = grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]);
+        assert_eq!(graded.points()[0], expected, "{submitted_at}");
     }
 }
 

@@ -23,10 +23,7 @@ fn student(id: &str) -> Student {
 /// Creates a student who was graded with secret seeds.
 fn final_run_student(id: &str, first: u64) -> Student {
     let mut student = student(id);
-    student
-        .parts
-        .values_mut()
-        .for_each(|part| part.conditions.seeds = Seeds { first, count: 10, secret: true });
+    lab2a(&mut student).conditions.seeds = Seeds { first, count: 10, secret: true };
     student
 }
 

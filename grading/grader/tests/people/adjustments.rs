@@ -29,14 +29,8 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
     let adjustments = Adjustments::load(grades).expect("the data is readable");
-    assert_eq!(
-        adjustments.for_id("alice").map(|adjustment| adjustment.points).collect::<Vec<_>>(),
-        [2.5, -1.0]
-    );
-    assert_eq!(
-        adjustments.for_id("bob").map(|adjustment| adjustment.part.as_str()).collect::<Vec<_>>(),
-        ["total"]
-    );
+    assert!(adjustments.for_id("alice").map(|entry| entry.points).eq([2.5, -1.0]), "{adjustments:?}");
+    assert!(adjustments.for_id("bob").map(|entry| &entry.part).eq(["total"]), "{adjustments:?}");
 }
 
 #[test]

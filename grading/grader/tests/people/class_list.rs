@@ -8,8 +8,8 @@ use grader::people::Rubric;
 
 #[track_caller]
 fn assert_same_class(text: &str) {
-    let class_list = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error:#}\n{text}"));
-    assert_eq!(class_list.people, class().people, "{text}");
+    let roster = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error:#}\n{text}"));
+    assert_eq!(roster.people, class().people, "{text}");
 }
 
 #[track_caller]
@@ -59,16 +59,13 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 \"Brown, Alice\",1001,00417,alice,Lab A,
 \"Student, Test\",1099,,f00d,Lab A,
 ";
-    let class_list = ClassList::parse(canvas).expect("a Canvas export is valid");
-    let [alice] = &class_list.people[..] else { panic!("expected one person: {class_list:?}") };
+    let roster = ClassList::parse(canvas).expect("a Canvas export is valid");
+    let [alice] = &roster.people[..] else { panic!("expected one person: {roster:?}") };
     assert_eq!((alice.id.as_str(), alice.name.as_str()), ("1001", "Brown, Alice"));
     assert_eq!(alice.other_ids, ["00417", "alice"]);
     let roster = "username,first_name,last_name,email,section,github_id\nalice,Alice,Brown,,A,5001\n";
-    let class_list = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
-    assert_eq!(
-        (class_list.people[0].id.as_str(), class_list.people[0].name.as_str()),
-        ("alice", "Alice Brown")
-    );
+    let roster = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
+    assert_eq!((roster.people[0].id.as_str(), roster.people[0].name.as_str()), ("alice", "Alice Brown"));
     let moodle = "First name,Surname,ID number,Email address\nAlice,Brown,417,alice@example.edu\n";
     assert_eq!(ClassList::parse(moodle).expect("a Moodle export is valid").people[0].name, "Alice Brown");
 }
@@ -77,8 +74,8 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 fn reads_numbers_in_spreadsheet_formats() {
     let ids = |cell: &str| {
         let class_csv = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
-        let class_list = ClassList::parse(&class_csv).expect("a list");
-        (class_list.people[0].id.clone(), class_list.people[0].other_ids.clone())
+        let roster = ClassList::parse(&class_csv).expect("a list");
+        (roster.people[0].id.clone(), roster.people[0].other_ids.clone())
     };
     for cell in ["1,001", "1 001", "1'001", "1.001E+03", "1001.0", "１００１"] {
         assert_eq!(ids(cell).0, "1001", "{cell}");
@@ -89,8 +86,8 @@ fn reads_numbers_in_spreadsheet_formats() {
     }
     assert_eq!(ids("0.123").0, "0.123");
     // Summary rows below a table are not students.
-    let class_list = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
-    assert_eq!(class_list.people.len(), 3, "{class_list:?}");
+    let roster = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
+    assert_eq!(roster.people.len(), 3, "{roster:?}");
 }
 
 #[test]
@@ -124,8 +121,8 @@ Ana,Frost,1003,ana@example.org,No groups
 ";
 
 /// Returns each person's group.
-fn groups(class_list: &ClassList) -> Vec<&str> {
-    class_list.people.iter().map(|person| person.group.as_str()).collect()
+fn groups(roster: &ClassList) -> Vec<&str> {
+    roster.people.iter().map(|person| person.group.as_str()).collect()
 }
 
 #[test]
@@ -142,8 +139,8 @@ fn the_rubric_selects_the_team_among_several_groups() {
         "{unclear:?}"
     );
     let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
-    let class_list = ClassList::load(&path, &with_teams("team")).expect("a list");
-    assert_eq!((groups(&class_list), class_list.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
+    let roster = ClassList::load(&path, &with_teams("team")).expect("a list");
+    assert_eq!((groups(&roster), roster.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
     let misspelled = ClassList::load(&path, &with_teams("Taem")).expect("a list");
     assert!(
         misspelled.notes[0].contains("no group name starts with `Taem`")
@@ -160,8 +157,8 @@ fn a_comma_may_be_part_of_a_group_name() {
         ["Smith, Jones", "Smith, Jones", "Other"]
     );
     let class_csv = "id;team\na;Red, Lab 1\nb;Red, Lab 2\n";
-    let class_list = ClassList::parse(class_csv).expect("a list");
-    assert!(class_list.notes[0].contains("it is unclear which groups are teams"), "{class_list:?}");
+    let roster = ClassList::parse(class_csv).expect("a list");
+    assert!(roster.notes[0].contains("it is unclear which groups are teams"), "{roster:?}");
 }
 
 #[test]
@@ -174,13 +171,10 @@ Zoe,Quell,3,zoe@example.org,Student
 Ola,Krog,4,ola@example.org,\"Student, TA\"
 Ivo,Lund,5,ivo@example.org,Hilfskraft
 ";
-    let class_list = ClassList::parse(gradescope).expect("a list");
-    assert_eq!(
-        class_list.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
-        ["3", "4", "5"]
-    );
-    assert!(class_list.notes[0].contains("skipped 2 people with a staff role"), "{class_list:?}");
-    assert!(class_list.notes[1].contains("unknown role `Hilfskraft`"), "{class_list:?}");
+    let roster = ClassList::parse(gradescope).expect("a list");
+    assert_eq!(roster.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(), ["3", "4", "5"]);
+    assert!(roster.notes[0].contains("skipped 2 people with a staff role"), "{roster:?}");
+    assert!(roster.notes[1].contains("unknown role `Hilfskraft`"), "{roster:?}");
 }
 
 #[test]
@@ -226,10 +220,9 @@ fn arbitrary_text_never_causes_a_panic() {
     for _ in 0..1_500 {
         let text: String = (0..24).map(|_| pieces[next(pieces.len())]).collect();
         match ClassList::parse(&text) {
-            Ok(class_list) => {
+            Ok(roster) => {
                 assert!(
-                    !class_list.people.is_empty()
-                        && class_list.people.iter().all(|person| !person.id.is_empty()),
+                    !roster.people.is_empty() && roster.people.iter().all(|person| !person.id.is_empty()),
                     "{text}"
                 )
             }

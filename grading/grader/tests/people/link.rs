@@ -57,10 +57,7 @@ fn links_groups_and_lists_missing_submissions() {
     let matches = match_class(&["bob/x.rs", "nobody/x.rs"]);
     assert_eq!(assigned_submissions(&matches), ["bob", "bob", "-"]);
     assert_note(&matches, "No submission from carol (Carol Díaz)");
-    assert_eq!(
-        assigned_submissions(&self::match_class(&["red/x.rs", "carol/x.rs"])),
-        ["red", "red", "carol"]
-    );
+    assert_eq!(assigned_submissions(&match_class(&["red/x.rs", "carol/x.rs"])), ["red", "red", "carol"]);
 }
 
 #[test]
@@ -72,7 +69,7 @@ fn the_last_of_several_submissions_counts() {
         matches.notes[0],
         "bob and alice belong to the same student or group: alice was submitted last, so it counts."
     );
-    let unclear = self::match_class(&["alice/x.rs", "bob/x.rs"]);
+    let unclear = match_class(&["alice/x.rs", "bob/x.rs"]);
     assert_eq!(
         assigned_submissions(&unclear),
         ["alice", "bob", "-"],
@@ -103,9 +100,9 @@ fn a_login_at_the_end_of_a_name_may_be_part_of_another_login() {
 #[test]
 fn a_chosen_display_name_cannot_replace_another_submission() {
     let class_csv = "id,name\n10016,Giulia Rossi\n10020,Joe Prankster\n";
-    let class_list = ClassList::parse(class_csv).expect("a list");
+    let roster = ClassList::parse(class_csv).expect("a list");
     let match_giulia = |names: &[&str]| {
-        let matches = link(Some(&class_list), &submissions(names));
+        let matches = link(Some(&roster), &submissions(names));
         (matches.people[0].submission.clone(), matches)
     };
     // The end of Joe's file name imitates Giulia's Canvas numbers.
@@ -130,8 +127,8 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
         "giulia-rossi-2001 and giulia-rossi-2002 may belong to 10016 (Giulia Rossi) or to another person \
          with the same name",
     );
-    let class_list = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
-    let matches = link(Some(&class_list), &submissions(&both));
+    let roster = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
+    let matches = link(Some(&roster), &submissions(&both));
     assert_eq!(assigned_submissions(&matches), ["giulia-rossi-2001"]);
 }
 
@@ -149,11 +146,11 @@ fn the_last_submission_of_a_canvas_group_counts() {
 #[test]
 fn two_people_with_the_same_name_are_ambiguous() {
     let class_csv = "id,name,login\n1001,Alice Brown,abrown\n1002,Alice Brown,brownie\n";
-    let class_list = ClassList::parse(class_csv).expect("a list");
+    let roster = ClassList::parse(class_csv).expect("a list");
     let numbered =
-        link(Some(&class_list), &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]));
+        link(Some(&roster), &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]));
     assert_eq!(assigned_submissions(&numbered), ["-", "alicebrown"]);
-    let matches = link(Some(&class_list), &submissions(&["Alice Brown/x.rs", "bob/x.rs"]));
+    let matches = link(Some(&roster), &submissions(&["Alice Brown/x.rs", "bob/x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["-", "-"]);
     assert_note(&matches, "alice-brown may belong to 1001 (Alice Brown) or 1002 (Alice Brown)");
 }
@@ -191,11 +188,8 @@ fn similar_groups_are_different_groups() {
             "{group} and {other}"
         );
     }
-    let class_list = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
-    assert!(
-        class_list.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"),
-        "{class_list:?}"
-    );
+    let roster = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
+    assert!(roster.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"), "{roster:?}");
 }
 
 #[test]
@@ -218,8 +212,8 @@ fn placeholders_are_not_groups() {
         );
     }
     // An unknown placeholder for "no group" is detected by the number of separate submissions.
-    let class_list = ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
-    let matches = link(Some(&class_list), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
+    let roster = ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
+    let matches = link(Some(&roster), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["a", "b", "c", "-"]);
     assert_note(
         &matches,
@@ -227,16 +221,16 @@ fn placeholders_are_not_groups() {
     );
     // Only one of the thirty students in a lab section has submitted so far.
     let section: String = (10..40).map(|number| format!("s{number},Lab A\n")).collect();
-    let class_list = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
-    let matches = link(Some(&class_list), &submissions(&["s20/x.rs"]));
+    let roster = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
+    let matches = link(Some(&roster), &submissions(&["s20/x.rs"]));
     assert_eq!(matches.people.iter().filter(|student| student.submission.is_some()).count(), 1);
     assert_note(&matches, "add `teams = \"Lab A\"` to rubric.toml");
 }
 
 #[test]
 fn similar_names_are_flagged_for_the_instructor() {
-    let class_list = ClassList::parse("id,name\n1,文\n2,闻\n3,Zoë Quell\n").expect("a list");
-    let matches = link(Some(&class_list), &submissions(&["闻/x.rs", "Zoe Quell/x.rs"]));
+    let roster = ClassList::parse("id,name\n1,文\n2,闻\n3,Zoë Quell\n").expect("a list");
+    let matches = link(Some(&roster), &submissions(&["闻/x.rs", "Zoe Quell/x.rs"]));
     assert_eq!(
         [matches.people[0].submission.is_some(), matches.people[1].submission.is_some()],
         [false, true]
@@ -248,21 +242,19 @@ fn similar_names_are_flagged_for_the_instructor() {
 /// Canvas removes punctuation and spaces; GitHub replaces them with hyphens.
 #[test]
 fn a_platforms_spelling_matches_the_original_name() {
-    let class_list = |other: &str| {
+    let roster = |other: &str| {
         ClassList::parse(&format!("id,group\nzoe,Team 1-12\nmilo,Team 1-12\nana,{other}\n")).expect("a list")
     };
     for name in ["team112_1001_50001_x.rs", "team-1-12/x.rs", "Team 1-12/x.rs"] {
-        let matches = link(Some(&class_list("Team 3")), &submissions(&[name]));
+        let matches = link(Some(&roster("Team 3")), &submissions(&[name]));
         assert!(matches.people[0].submission.is_some() && matches.people[1].submission.is_some(), "{name}");
     }
-    let matches = link(Some(&class_list("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
+    let matches = link(Some(&roster("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["-", "-", "-"]);
     assert_note(&matches, "may belong to zoe or milo or ana");
     // Moodle prefixes each member's name with the team name.
-    let class_list =
-        ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
-    let matches =
-        link(Some(&class_list), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
+    let roster = ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
+    let matches = link(Some(&roster), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["team-1-zoe-quell", "-"]);
 }
 

@@ -222,10 +222,10 @@ fn grade(
 fn initial_results(
     config: &BundleConfig,
     tests: &[&Test],
-    submitted_files: &SubmittedFiles,
+    submission: &SubmittedFiles,
     sandbox: &Sandbox,
 ) -> Student {
-    let mut student = Student { id: submitted_files.id.clone(), ..Student::default() };
+    let mut student = Student { id: submission.id.clone(), ..Student::default() };
     for test in tests {
         let conditions = GradingConditions {
             kit: config.kit.clone(),
@@ -233,8 +233,8 @@ fn initial_results(
             seeds: config.parts[&test.part],
             solved: None,
         };
-        let files = hash(&submitted_files.files);
-        let notes = submitted_files.notes.clone();
+        let files = hash(&submission.files);
+        let notes = submission.notes.clone();
         let part = PartResult { conditions, files, notes, results: Vec::new(), ceiling: None };
         let part = student.parts.entry(test.part.clone()).or_insert(part);
         part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMED_OUT));

@@ -35,7 +35,7 @@ const RUN_SCRIPT: &str = include_str!("run_autograder");
 /// # Errors
 /// Returns an error if a course file cannot be read.
 pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError> {
-    let course = files::read_workspace(&kit.root).map_err(CliError::failed)?;
+    let course = files::read_workspace(&kit.root)?;
     let mut tree: Files = kit
         .starter
         .iter()

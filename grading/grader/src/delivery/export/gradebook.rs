@@ -95,9 +95,8 @@ pub fn fill(
     if let (Platform::Moodle, Some(column)) = (platform, address_column(&table, titles)) {
         readable.set(titles, column, "Email address");
     }
-    let (class_list, lines) =
-        ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
-            .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
+    let (roster, lines) = ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
+        .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
     let graded = graded_parts(gradebook);
     let ignored_columns = ignored_column_notes(&table, titles, platform);
@@ -105,7 +104,7 @@ pub fn fill(
         columns::choose(&grade_columns(&table, titles, platform), &graded, requested).map_err(|error| {
             CliError { message: [vec![error.message], ignored_columns.clone()].concat().join(". "), ..error }
         })?;
-    let index = Index::new(&class_list.people);
+    let index = Index::new(&roster.people);
     let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);
     let comma = table.has_decimal_commas();
     let mut notes = ignored_columns;
@@ -121,7 +120,7 @@ pub fn fill(
         for (person, row) in &rows_by_person {
             let Some(row_index) = rows[*person] else { continue };
             let points = row.points(scope);
-            let name = class_list.people[*person].name.clone();
+            let name = roster.people[*person].name.clone();
             let name = if name.is_empty() { row.member.id.clone() } else { name };
             if CANVAS_LOCKED_CELLS.contains(&table.cell(row_index, *column).as_str()) {
                 excused.push(name);
@@ -139,16 +138,10 @@ pub fn fill(
         }
         notes.push(format!(
             "`{title}` now contains the {part} points for {entered} of {} people.",
-            class_list.people.len()
+            roster.people.len()
         ));
         let max = rows_by_person.values().map(|row| row.points(scope).max).fold(0.0, f64::max);
-        notes.extend(mismatched_maximum(&table, *column, max).map(|column_max| {
-            format!(
-                "This column is worth {column_max} points in {name}, but {part} is worth {}. Change the maximum in \
-                 {name}.",
-                format_points(max)
-            )
-        }));
+        notes.extend(maximum_note(&table, *column, name, part, max));
         let skipped = [
             ("Moodle rejects the whole file if a grade is above 100", too_high),
             ("Not fully graded", ungraded),
@@ -159,8 +152,7 @@ pub fn fill(
             notes.extend(list_note(&format!("{reason}; these cells are unchanged"), &names));
         }
     }
-    let missing =
-        class_list.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
+    let missing = roster.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
     let missing: Vec<String> = missing
         .map(|(_, person)| if person.name.is_empty() { person.id.clone() } else { person.name.clone() })
         .collect();
@@ -250,11 +242,16 @@ fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
 }
 
-/// Returns the column's maximum points in Canvas, if that value differs from `max`.
-fn mismatched_maximum(table: &Table, column: usize, max: f64) -> Option<String> {
+/// Returns a note if the column's maximum points on the platform differ from `max`, the part's.
+fn maximum_note(table: &Table, column: usize, platform: &str, part: &str, max: f64) -> Option<String> {
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
     let cell = table.cell(row, column);
     let column_max: f64 = cell.replace(',', ".").parse().ok()?;
-    ((column_max - max).abs() > 0.005).then_some(cell)
+    ((column_max - max).abs() > 0.005).then(|| {
+        format!(
+            "This column is worth {cell} points in {platform}, but {part} is worth {}. Change the maximum in {platform}.",
+            format_points(max)
+        )
+    })
 }

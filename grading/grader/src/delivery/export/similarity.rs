@@ -49,7 +49,7 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     let (tree, names) = build_export(arguments.tool, &base, &students);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
-    files::write(&tree, folder).map_err(CliError::failed)?;
+    files::write(&tree, folder)?;
     store.write(&store.path.join(NAMES), names.as_bytes())?;
     say!(
         "{} contains {} anonymized submissions. {} maps the numbers to names; do not share it.\n\n  {}",

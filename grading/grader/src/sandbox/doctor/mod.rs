@@ -180,18 +180,16 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
         ),
         attempt("background processes are killed", &["leave", "400", &text(&late)], limits, &was_killed),
     ];
-    let mut findings = Vec::new();
-    for attempt in attempts {
+    attempts.iter().map(|attempt| attempt.run(sandbox, &writable)).collect()
+}
+
+impl Attempt<'_> {
+    fn run(&self, sandbox: &Sandbox, writable: &Path) -> anyhow::Result<Finding> {
         let (outcome, stderr) =
-            run_in_sandbox(sandbox, &attempt.arguments, std::slice::from_ref(&writable), attempt.limits)?;
+            run_in_sandbox(sandbox, &self.arguments, &[writable.to_owned()], self.limits)?;
         let observed = format!("{outcome}. {}", stderr.trim());
-        findings.push(Finding {
-            description: attempt.description,
-            works: (attempt.is_expected)(outcome),
-            observed,
-        });
+        Ok(Finding { description: self.description, works: (self.is_expected)(outcome), observed })
     }
-    Ok(findings)
 }
 
 /// Runs the test program in the sandbox. Returns its outcome and standard error.

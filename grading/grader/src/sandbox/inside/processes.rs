@@ -77,13 +77,11 @@ pub(super) fn group_memory(group: i32) -> u64 {
     // Bubblewrap's processes are in separate process groups.
     loop {
         let before = members.len();
-        members.extend(
-            processes
-                .iter()
-                .filter(|process| members.contains(&process.parent))
-                .map(|process| process.id)
-                .collect::<Vec<_>>(),
-        );
+        for process in &processes {
+            if members.contains(&process.parent) {
+                members.insert(process.id);
+            }
+        }
         if members.len() == before {
             break;
         }
