@@ -39,7 +39,9 @@ mod plan;
 pub use outcome::{LimitKind, Outcome};
 pub use plan::{Limits, Purpose};
 
-use anyhow::{Context, anyhow};
+#[cfg(target_os = "linux")]
+use anyhow::Context;
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -128,7 +130,9 @@ impl Sandbox {
     pub fn at(level: Level) -> anyhow::Result<Sandbox> {
         match level {
             Level::None => Ok(Sandbox { level, helper: PathBuf::new() }),
-            _ => bail!("the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"),
+            _ => anyhow::bail!(
+                "the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"
+            ),
         }
     }
 
