@@ -9,11 +9,12 @@
 //! scenarios catch a bug.
 
 use crate::json_lines::{Finding, Observation, SkippedRuns};
+use crate::parallel;
+use indicatif::ProgressBar;
 use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
 use labs::targets::{Binary, Request, Seeds, Termination, Traces};
 use scenario::line::{Listed, RunLine, RunVerdict};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time limits, and the number of scenarios that run in parallel.
@@ -31,9 +32,13 @@ impl Limits {
     /// Returns limits that allow ten times the time the reference needs for this many seeds on a busy machine.
     /// `programs` is the number of programs that run in parallel and share the processors.
     pub fn new(seeds: u64, programs: usize) -> Limits {
-        let all = 600_u64.saturating_add(seeds.saturating_mul(6));
+        let total_seconds = 600_u64.saturating_add(seeds.saturating_mul(6));
         let scenarios = (default_jobs() / programs.max(1)).max(1);
-        Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(all), parallelism: scenarios }
+        Limits {
+            per_run: Duration::from_secs(60),
+            total: Duration::from_secs(total_seconds),
+            parallelism: scenarios,
+        }
     }
 }
 
@@ -51,19 +56,22 @@ pub struct Attempt {
 /// Seed counts that [`run_until`] tries first. The first seed catches most bugs.
 const INITIAL_SEED_COUNTS: [u64; 2] = [1, 3];
 
-/// Runs the fast scenarios with a few seeds. If `enough` does not accept the result, goes on to run all scenarios with
+/// Runs the fast scenarios with a few seeds. If `is_sufficient` does not accept the result, goes on to run all scenarios with
 /// all seeds.
 pub fn run_until(
     suites: &[Suite],
     seeds: u64,
     limits: Limits,
-    enough: impl Fn(&[Finding]) -> bool,
+    is_sufficient: impl Fn(&[Finding]) -> bool,
 ) -> Result<Attempt, CliError> {
     for first in INITIAL_SEED_COUNTS.into_iter().filter(|first| *first < seeds) {
-        let attempt = run_matching(suites, first, limits, |one| !is_slow(one))?;
-        if enough(&attempt.findings) {
+        let attempt = run_matching(suites, first, limits, |scenario| !is_slow(scenario))?;
+        if is_sufficient(&attempt.findings) {
             let scenarios = suites.iter().flat_map(|suite| &suite.scenarios);
-            let not_run = scenarios.filter(|one| is_slow(one)).map(|one| one.name.clone()).collect();
+            let not_run = scenarios
+                .filter(|scenario| is_slow(scenario))
+                .map(|scenario| scenario.name.clone())
+                .collect();
             return Ok(Attempt { skipped: Some(SkippedRuns { seeds: first, not_run }), ..attempt });
         }
     }
@@ -85,36 +93,28 @@ fn run_matching(
     suites: &[Suite],
     seeds: u64,
     limits: Limits,
-    wanted: impl Fn(&Listed) -> bool,
+    is_selected: impl Fn(&Listed) -> bool,
 ) -> Result<Attempt, CliError> {
-    let ends = Instant::now() + limits.total;
-    let all = suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (&suite.binary, one)));
-    let all: Vec<(&Binary, &Listed)> = all.filter(|(_, one)| wanted(one)).collect();
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let mut results = Vec::new();
-        loop {
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            let Some((binary, scenario)) = all.get(number) else { return Ok(results) };
-            let left = ends.saturating_duration_since(Instant::now());
-            let (finding, runs) = if left.is_zero() {
-                let sentence = format!("the runs took more than {} s in total", limits.total.as_secs());
-                (Some(aborted_finding(scenario, 1, Observation::NotJudged(sentence))), 0)
-            } else {
-                run_one(binary, scenario, seeds, limits.per_run.min(left))?
-            };
-            results.push((number, finding, runs));
+    let deadline = Instant::now() + limits.total;
+    let scenarios =
+        suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |scenario| (&suite.binary, scenario)));
+    let scenarios: Vec<(&Binary, &Listed)> =
+        scenarios.filter(|(_, scenario)| is_selected(scenario)).collect();
+    let work = |_, (binary, scenario): &(&Binary, &Listed)| {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
+            let message = format!("the runs took more than {} s in total", limits.total.as_secs());
+            return Ok((Some(aborted_finding(scenario, 1, Observation::NotJudged(message))), 0));
         }
+        run_one(binary, scenario, seeds, limits.per_run.min(remaining))
     };
-    let results: Result<Vec<_>, CliError> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..limits.parallelism.max(1)).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().map(|thread| thread.join().expect("running a program does not panic")).collect()
-    });
-    let mut results = results?.concat();
-    results.sort_by_key(|(number, ..)| *number);
-    let runs = results.iter().map(|(.., runs)| runs).sum();
-    let findings = results.into_iter().filter_map(|(_, finding, _)| finding).collect();
-    Ok(Attempt { findings, runs, skipped: None })
+    let mut attempt = Attempt::default();
+    let jobs = limits.parallelism.max(1);
+    parallel::for_each(jobs, &scenarios, &ProgressBar::hidden(), work, |(finding, runs)| {
+        attempt.findings.extend(finding);
+        attempt.runs += runs;
+    })?;
+    Ok(attempt)
 }
 
 /// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout` limits each run.
@@ -130,19 +130,20 @@ fn run_one(
         jobs: 1,
         traces: Traces::Never,
     };
-    let (mut found, mut runs) = (None, 0);
-    let ended = binary.run_within(&request, Some(timeout), |line| {
+    let mut finding = None;
+    let mut runs = 0;
+    let termination = binary.run_within(&request, Some(timeout), |line| {
         runs += 1;
-        found = found.take().or_else(|| failure(line));
+        finding = finding.take().or_else(|| failure(line));
     })?;
-    let seen = match ended {
-        Termination::Finished => return Ok((found, runs)),
-        Termination::Crashed(sentence) => Observation::Died(sentence),
+    let observation = match termination {
+        Termination::Finished => return Ok((finding, runs)),
+        Termination::Crashed(message) => Observation::Died(message),
         Termination::Stopped => Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs())),
     };
     // The program may have crashed after its last run.
-    let wanted = if scenario.seeded { seeds } else { 1 };
-    Ok((found.or_else(|| Some(aborted_finding(scenario, wanted.min(runs + 1), seen))), runs))
+    let seed_count = if scenario.seeded { seeds } else { 1 };
+    Ok((finding.or_else(|| Some(aborted_finding(scenario, seed_count.min(runs + 1), observation))), runs))
 }
 
 pub(crate) fn failure(line: RunLine) -> Option<Finding> {
@@ -150,13 +151,13 @@ pub(crate) fn failure(line: RunLine) -> Option<Finding> {
     Some(Finding {
         scenario: line.scenario,
         seeds: line.seed + 1,
-        seen: Observation::Failed(cause),
+        observation: Observation::Failed(cause),
         report: line.report,
     })
 }
 
-fn aborted_finding(scenario: &Listed, seeds: u64, seen: Observation) -> Finding {
-    Finding { scenario: scenario.name.clone(), seeds, seen, report: None }
+fn aborted_finding(scenario: &Listed, seeds: u64, observation: Observation) -> Finding {
+    Finding { scenario: scenario.name.clone(), seeds, observation, report: None }
 }
 
 /// Number of seeds the reference must pass before anything is compared with it. `cargo labs soak` tries many more.
@@ -170,16 +171,14 @@ pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Res
     let seeds = seeds.min(REFERENCE_SEEDS);
     for programs in programs.chunks(jobs.max(1)) {
         let limits = Limits::new(seeds, programs.len());
-        let attempts: Result<Vec<Attempt>, CliError> = std::thread::scope(|scope| {
-            let threads: Vec<_> =
-                programs.iter().map(|suites| scope.spawn(move || run(suites, seeds, limits))).collect();
-            threads
-                .into_iter()
-                .map(|thread| thread.join().expect("running a program does not panic"))
-                .collect()
-        });
-        if let Some(finding) = attempts?.iter().flat_map(|attempt| &attempt.findings).next() {
-            let (scenario, seed) = (&finding.scenario, finding.seeds - 1);
+        let work = |_, suites: &Vec<Suite>| run(suites, seeds, limits);
+        let mut findings = Vec::new();
+        parallel::for_each(programs.len(), programs, &ProgressBar::hidden(), work, |attempt| {
+            findings.extend(attempt.findings)
+        })?;
+        if let Some(finding) = findings.first() {
+            let scenario = &finding.scenario;
+            let seed = finding.seeds - 1;
             return Err(CliError::failed(format!(
                 "the reference fails {scenario} with seed {seed} ({}), so a failing mutant would prove \
                  nothing; see `cargo labs replay {scenario} {seed}`",

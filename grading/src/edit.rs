@@ -6,8 +6,10 @@
 //! stale edits cannot go unnoticed. Rejected: patches with context, which can apply in the wrong place; switches in the
 //! core, which students would see.
 
+use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
 use labs::files::Files;
+use labs::run::Suite;
 use labs::suggest;
 use mutants::tree::{BuildOutcome, Tree};
 use proc_macro2::{LexError, TokenStream, TokenTree};
@@ -36,7 +38,7 @@ pub struct Edit {
 ///
 /// # Errors
 /// Returns an error for the first edit that does not apply; the message starts with its number.
-pub fn apply(edits: &[Edit], files: &Files) -> Result<BTreeMap<String, String>, String> {
+pub fn apply(edits: &[Edit], files: &Files) -> anyhow::Result<BTreeMap<String, String>> {
     Sources::parse(files)?.apply(edits)
 }
 
@@ -51,20 +53,36 @@ pub fn build(
     tree.build_with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
 }
 
+/// Like [`build`], but fails if the mutant `id` does not compile.
+pub(crate) fn build_mutant(
+    tree: &mut Tree<'_>,
+    (id, package, edits): (&str, &str, &[Edit]),
+    name: &str,
+) -> Result<Vec<Suite>, CliError> {
+    match build(tree, edits, package, name)? {
+        BuildOutcome::Suites(suites) => Ok(suites),
+        BuildOutcome::CompileError(errors) => {
+            Err(CliError::failed(format!("{id} does not compile:\n{errors}")))
+        }
+    }
+}
+
 /// The sources that edits may change, with their items. A file is parsed once, when an edit first needs it.
 #[derive(Debug)]
-pub struct Sources<'a>(BTreeMap<&'a str, Source<'a>>);
+pub struct Sources<'a> {
+    by_path: BTreeMap<&'a str, Source<'a>>,
+}
 
 #[derive(Debug)]
 struct Source<'a> {
     text: &'a str,
     names: BTreeSet<&'a str>,
-    items: OnceLock<Result<Items, String>>,
+    items: OnceLock<anyhow::Result<Items>>,
 }
 
 impl Source<'_> {
-    fn items(&self, path: &str) -> Result<&Items, String> {
-        self.items.get_or_init(|| items(path, self.text)).as_ref().map_err(String::clone)
+    fn items(&self, path: &str) -> anyhow::Result<&Items> {
+        self.items.get_or_init(|| items(path, self.text)).as_ref().map_err(|error| anyhow!("{error:#}"))
     }
 }
 
@@ -76,25 +94,25 @@ impl<'a> Sources<'a> {
     ///
     /// # Errors
     /// Returns an error if a source file is not valid UTF-8.
-    pub fn parse(files: &'a Files) -> Result<Sources<'a>, String> {
+    pub fn parse(files: &'a Files) -> anyhow::Result<Sources<'a>> {
         let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
-        let read = sources.map(|(path, bytes)| {
-            let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
+        let parsed = sources.map(|(path, bytes)| {
+            let text = std::str::from_utf8(bytes).map_err(|_| anyhow!("{path} is not valid UTF-8"))?;
             Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
         });
-        read.collect::<Result<_, String>>().map(Sources)
+        parsed.collect::<anyhow::Result<_>>().map(|by_path| Sources { by_path })
     }
 
     /// Like the [`apply`] function, but uses the already parsed sources.
     ///
     /// # Errors
     /// Returns an error for the first edit that does not apply.
-    pub fn apply(&self, edits: &[Edit]) -> Result<BTreeMap<String, String>, String> {
+    pub fn apply(&self, edits: &[Edit]) -> anyhow::Result<BTreeMap<String, String>> {
         let mut edited = BTreeMap::new();
         for (number, edit) in (1..).zip(edits) {
             let (path, text) = self
                 .apply_one(edit, &edited)
-                .map_err(|why| format!("edit {number}, in `{}`: {why}", edit.item))?;
+                .with_context(|| format!("edit {number}, in `{}`", edit.item))?;
             edited.insert(path, text);
         }
         Ok(edited)
@@ -106,64 +124,66 @@ impl<'a> Sources<'a> {
         &self,
         Edit { item, old, new }: &Edit,
         edited: &BTreeMap<String, String>,
-    ) -> Result<(String, String), String> {
-        if let (Some((path, _)), true) = (self.0.get_key_value(item.as_str()), old.is_empty()) {
+    ) -> anyhow::Result<(String, String)> {
+        if let (Some((path, _)), true) = (self.by_path.get_key_value(item.as_str()), old.is_empty()) {
             return Ok(((*path).to_owned(), new.clone()));
         }
         let [old, new] = [old.trim(), new.trim()];
         let parsed = |key, text| {
             Fragment::parse(text)
-                .map_err(|_| format!("`{key}` is incomplete: brackets and quotes must be balanced"))
+                .map_err(|_| anyhow!("`{key}` is incomplete: brackets and quotes must be balanced"))
         };
-        let (fragment, instead) = (parsed("old", old)?, parsed("new", new)?);
+        let fragment = parsed("old", old)?;
+        let replacement = parsed("new", new)?;
         if fragment.tokens.is_empty() {
-            return Err("`old` is empty; set it to the code to be replaced".to_owned());
+            bail!("`old` is empty; set it to the code to be replaced");
         }
-        if fragment == instead {
-            return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
+        if fragment == replacement {
+            bail!("`new` is identical to `old`, so the edit has no effect");
         }
-        let (mut homes, mut places) = (BTreeSet::new(), Vec::new());
+        let mut files = BTreeSet::new();
+        let mut occurrences = Vec::new();
         let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
-        for (path, source) in &self.0 {
+        for (path, source) in &self.by_path {
             let may_define = source.names.contains(name) && source.text.contains(owner);
             if !may_define && !edited.contains_key(*path) {
                 continue;
             }
             let text = edited.get(*path).map_or(source.text, String::as_str);
             let reparsed = edited.contains_key(*path).then(|| items(path, text)).transpose()?;
-            let all = reparsed.as_ref().map_or_else(|| source.items(path), Ok)?;
-            for (_, range) in all.iter().filter(|(name, _)| name == item) {
-                homes.insert(*path);
-                let found = fragment.find(&text[range.clone()]);
-                places.extend(found.map(|at| (*path, text, range.start + at.start..range.start + at.end)));
+            let items = reparsed.as_ref().map_or_else(|| source.items(path), Ok)?;
+            for (_, range) in items.iter().filter(|(name, _)| name == item) {
+                files.insert(*path);
+                let matches = fragment.find(&text[range.clone()]);
+                occurrences
+                    .extend(matches.map(|offsets| {
+                        (*path, text, range.start + offsets.start..range.start + offsets.end)
+                    }));
             }
         }
-        let homes = homes.into_iter().collect::<Vec<_>>().join(" and ");
-        match &places[..] {
+        let files = files.into_iter().collect::<Vec<_>>().join(" and ");
+        match &occurrences[..] {
             [(path, text, range)] => {
                 Ok(((*path).to_owned(), [&text[..range.start], new, &text[range.end..]].concat()))
             }
-            [] if homes.is_empty() => Err(self.unknown_item_message(item)),
-            [] => Err(format!("`{old}` does not occur in this item; copy `old` again from {homes}")),
-            several => Err(format!(
+            [] if files.is_empty() => bail!("{}", self.unknown_item_message(item)),
+            [] => bail!("`{old}` does not occur in this item; copy `old` again from {files}"),
+            several => bail!(
                 "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, from \
-                 {homes}",
+                 {files}",
                 several.len()
-            )),
+            ),
         }
     }
 
     /// Returns the error message for an unknown item.
     fn unknown_item_message(&self, item: &str) -> String {
-        let names: BTreeSet<&String> = self
-            .0
-            .iter()
-            .filter_map(|(path, source)| source.items(path).ok())
-            .flatten()
-            .map(|(name, _)| name)
-            .collect();
-        let near = suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
-        let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
+        let items = self.by_path.iter().filter_map(|(path, source)| source.items(path).ok()).flatten();
+        let names: BTreeSet<&String> = items.map(|(name, _)| name).collect();
+        let suggestions =
+            suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
+        let hint =
+            if suggestions.is_empty() { String::new() } else { format!("; did you mean {suggestions}?") };
         format!("no function, type or constant has this name{hint}")
     }
 }
@@ -178,14 +198,14 @@ fn defined_names(text: &str) -> BTreeSet<&str> {
 }
 
 /// Returns the names and byte ranges of a file's items. A nested function belongs to the outer one.
-fn items(path: &str, text: &str) -> Result<Items, String> {
-    let file = mutants::parse(text).map_err(|why| format!("{path} is no longer valid Rust: {why}"))?;
-    let mut found = Vec::new();
-    collect(&file.items, &mut found);
-    Ok(found)
+fn items(path: &str, text: &str) -> anyhow::Result<Items> {
+    let file = mutants::parse(text).with_context(|| format!("{path} is no longer valid Rust"))?;
+    let mut definitions = Vec::new();
+    collect(&file.items, &mut definitions);
+    Ok(definitions)
 }
 
-fn collect(items: &[Item], found: &mut Items) {
+fn collect(items: &[Item], definitions: &mut Items) {
     for item in items {
         let name = match item {
             Item::Fn(item) => &item.sig.ident,
@@ -195,28 +215,30 @@ fn collect(items: &[Item], found: &mut Items) {
             Item::Static(item) => &item.ident,
             Item::Type(item) => &item.ident,
             Item::Mod(module) => {
-                collect(module.content.as_ref().map_or(&[], |(_, items)| items), found);
+                collect(module.content.as_ref().map_or(&[], |(_, items)| items), definitions);
                 continue;
             }
             Item::Trait(owner) => {
-                for inner in &owner.items {
-                    let TraitItem::Fn(inner) = inner else { continue };
-                    found.push((format!("{}::{}", owner.ident, inner.sig.ident), inner.span().byte_range()));
+                for method in &owner.items {
+                    let TraitItem::Fn(method) = method else { continue };
+                    definitions
+                        .push((format!("{}::{}", owner.ident, method.sig.ident), method.span().byte_range()));
                 }
                 continue;
             }
             Item::Impl(block) => {
                 let Type::Path(owner) = &*block.self_ty else { continue };
                 let Some(owner) = owner.path.segments.last() else { continue };
-                for inner in &block.items {
-                    let ImplItem::Fn(inner) = inner else { continue };
-                    found.push((format!("{}::{}", owner.ident, inner.sig.ident), inner.span().byte_range()));
+                for method in &block.items {
+                    let ImplItem::Fn(method) = method else { continue };
+                    definitions
+                        .push((format!("{}::{}", owner.ident, method.sig.ident), method.span().byte_range()));
                 }
                 continue;
             }
             _ => continue,
         };
-        found.push((name.to_string(), item.span().byte_range()));
+        definitions.push((name.to_string(), item.span().byte_range()));
     }
 }
 
@@ -262,8 +284,8 @@ impl Fragment {
         let tokens = Fragment::parse(code).map(|code| code.tokens).unwrap_or_default();
         let ends = self.tokens.len()..=tokens.len();
         ends.filter_map(move |end| {
-            let found = &tokens[end - self.tokens.len()..end];
-            let last = found.last().filter(|_| found == self.tokens)?;
+            let window = &tokens[end - self.tokens.len()..end];
+            let last = window.last().filter(|_| window == self.tokens)?;
             let end = match tokens.get(end) {
                 _ if !self.comma => last.bytes.end,
                 Some(next) if next.text == "," => next.bytes.end,
@@ -272,7 +294,7 @@ impl Fragment {
                 }
                 _ => return None,
             };
-            Some(found[0].bytes.start..end)
+            Some(window[0].bytes.start..end)
         })
     }
 }

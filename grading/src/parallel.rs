@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 
-/// Calls `work` on every item using `jobs` threads, and `done` on the results in item order. `work` also receives its
+/// Calls `work` on every item using `jobs` threads, and `on_result` on the results in item order. `work` also receives its
 /// zero-based thread index.
 ///
 /// # Errors
@@ -17,13 +17,17 @@ pub fn for_each<T: Sync, R: Send>(
     items: &[T],
     bar: &ProgressBar,
     work: impl Fn(usize, &T) -> Result<R, CliError> + Sync,
-    mut done: impl FnMut(R),
+    mut on_result: impl FnMut(R),
 ) -> Result<(), CliError> {
-    let (next, failed) = (AtomicUsize::new(0), Mutex::new(None));
+    let next = AtomicUsize::new(0);
+    let failed = Mutex::new(None);
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
         for job in 0..jobs.min(items.len()) {
-            let (sender, next, failed, work) = (sender.clone(), &next, &failed, &work);
+            let sender = sender.clone();
+            let next = &next;
+            let failed = &failed;
+            let work = &work;
             scope.spawn(move || {
                 while let Some((number, item)) = claim_next(next, items) {
                     match work(job, item) {
@@ -41,13 +45,14 @@ pub fn for_each<T: Sync, R: Send>(
             });
         }
         drop(sender);
-        let (mut results, mut shown) = (BTreeMap::new(), 0);
+        let mut results = BTreeMap::new();
+        let mut next_index = 0;
         for (number, result) in receiver {
             bar.inc(1);
             results.insert(number, result);
-            while let Some(result) = results.remove(&shown) {
-                bar.suspend(|| done(result));
-                shown += 1;
+            while let Some(result) = results.remove(&next_index) {
+                bar.suspend(|| on_result(result));
+                next_index += 1;
             }
         }
     });
@@ -62,8 +67,8 @@ fn claim_next<'a, T>(next: &AtomicUsize, items: &'a [T]) -> Option<(usize, &'a T
 }
 
 /// Creates a progress bar for `count` items.
-pub fn progress_bar(count: usize, what: &str) -> ProgressBar {
-    let template = format!("{{bar:30}} {{pos}}/{{len}} {what}  {{elapsed}} elapsed, {{eta}} left");
+pub fn progress_bar(count: usize, unit: &str) -> ProgressBar {
+    let template = format!("{{bar:30}} {{pos}}/{{len}} {unit}  {{elapsed}} elapsed, {{eta}} left");
     let style = ProgressStyle::with_template(&template);
     ProgressBar::new(count as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

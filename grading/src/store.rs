@@ -12,7 +12,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::run::{Suite, default_jobs};
 use labs::targets::{Request, STORE_PACKAGE, Seeds, Traces};
-use mutants::tree::{BuildOutcome, Tree};
+use mutants::tree::Tree;
 use serde::Deserialize;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -28,7 +28,8 @@ pub struct StoreMutant {
     #[serde(skip)]
     pub id: String,
     /// A one-sentence description of the bug.
-    pub sentence: String,
+    #[serde(rename = "sentence")]
+    pub description: String,
     /// Its edits.
     #[serde(rename = "edit")]
     pub edits: Vec<Edit>,
@@ -42,7 +43,7 @@ pub fn read(files: &Files) -> Result<Vec<StoreMutant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let check = |(id, mutant): (String, StoreMutant)| match corpus::edited_files(&mutant.edits, &sources) {
         Ok(_) => Ok(StoreMutant { id, ..mutant }),
-        Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, &error)),
+        Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, error)),
     };
     corpus::read(files, FOLDER)?.into_iter().map(check).collect()
 }
@@ -55,18 +56,14 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
     let reference = tree.build_reference(STORE_PACKAGE)?;
     let mut survivors = 0;
     for mutant in &mutants {
-        let suites = match edit::build(&mut tree, &mutant.edits, STORE_PACKAGE, "job-0")? {
-            BuildOutcome::Suites(suites) => suites,
-            BuildOutcome::CompileError(errors) => {
-                return Err(CliError::failed(format!("{} does not compile:\n{errors}", mutant.id)));
-            }
-        };
+        let suites = edit::build_mutant(&mut tree, (&mutant.id, STORE_PACKAGE, &mutant.edits), "job-0")?;
         let start = Instant::now();
         let finding = first_failure(&suites, Seeds::UntilFailure(arguments.seeds.get()))?;
         let seconds = start.elapsed().as_secs();
-        let Some(Finding { seeds, seen: Observation::Failed(cause), .. }) = finding.filter(Finding::kills)
+        let Some(Finding { seeds, observation: Observation::Failed(cause), .. }) =
+            finding.filter(Finding::kills)
         else {
-            println!("{}: NOT FOUND in {seconds} s\n  {}", mutant.id, mutant.sentence);
+            println!("{}: NOT FOUND in {seconds} s\n  {}", mutant.id, mutant.description);
             survivors += 1;
             continue;
         };

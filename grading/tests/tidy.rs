@@ -14,63 +14,34 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace").to_owned()
 }
 
-/// Returns every project file with its path relative to the root: the files that git would commit or, outside a
-/// checkout, everything except build artifacts.
-fn files() -> Vec<(String, PathBuf)> {
-    let listed = Command::new("git")
-        .args(["ls-files", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root())
-        .output();
-    let mut names: Vec<String> = match listed {
-        Ok(output) if output.status.success() => {
-            String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
-        }
-        _ => walk(&root(), &root()),
-    };
-    names.sort();
-    let files = names.into_iter().map(|name| (name.clone(), root().join(name)));
-    let files: Vec<_> = files.filter(|(_, path)| path.is_file()).collect();
+/// Returns the text files that git would commit, with their paths relative to the root.
+fn text_files() -> Vec<(String, String)> {
+    let files = labs::files::read_workspace(&root()).expect("the workspace is readable");
     assert!(files.len() > 50, "the tidy test found almost no files");
-    files
-}
-
-fn walk(folder: &Path, root: &Path) -> Vec<String> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(folder).expect("the workspace is readable").flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            if !path.ends_with("target") && !path.ends_with(".git") {
-                names.extend(walk(&path, root));
-            }
-        } else if let Ok(name) = path.strip_prefix(root) {
-            names.push(name.to_string_lossy().replace('\\', "/"));
-        }
-    }
-    names
+    files.into_iter().filter_map(|(name, bytes)| Some((name, String::from_utf8(bytes).ok()?))).collect()
 }
 
 fn read_files(suffix: &str) -> Vec<(String, String)> {
-    let wanted = files().into_iter().filter(|(name, _)| name.ends_with(suffix));
-    wanted.map(|(name, path)| (name, fs::read_to_string(path).expect("sources are UTF-8"))).collect()
+    text_files().into_iter().filter(|(name, _)| name.ends_with(suffix)).collect()
 }
 
 /// Fails if there are any problems, and lists all of them.
-fn assert_no_problems(complaints: Vec<String>) {
-    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+fn assert_no_problems(problems: Vec<String>) {
+    assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
 #[test]
 fn source_files_are_short_and_have_a_header() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (name, text) in read_files(".rs") {
         if !text.trim_start().starts_with("//!") {
-            complaints.push(format!("{name} does not start with a //! line that describes it"));
+            problems.push(format!("{name} does not start with a //! line that describes it"));
         }
         if text.lines().count() > MAX_FILE_LINES {
-            complaints.push(format!("{name} has more than {MAX_FILE_LINES} lines"));
+            problems.push(format!("{name} has more than {MAX_FILE_LINES} lines"));
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 #[test]
@@ -84,29 +55,31 @@ fn sources_contain_no_leftovers_or_machine_names() {
         ["/ho", "me/"],
         ["/wo", "rk/"],
     ];
-    let mut complaints = Vec::new();
-    for (name, path) in files() {
-        let Ok(text) = fs::read_to_string(path) else { continue };
+    let mut problems = Vec::new();
+    for (name, text) in text_files() {
         for (number, line) in text.lines().enumerate() {
             for word in banned.map(|parts| parts.concat()) {
                 if line.contains(&word) {
-                    complaints.push(format!("{name}:{}: `{word}`", number + 1));
+                    problems.push(format!("{name}:{}: `{word}`", number + 1));
                 }
             }
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
+
+const BANNED_IN_CORE: [&str; 9] =
+    ["tokio", "std::fs", "std::time", "rand::", "async ", "tracing", "std::net", "thread", "use labrpc"];
 
 #[test]
 fn core_and_simulated_code_are_deterministic() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     let mut ban = |name: &str, text: &str, words: &[&str]| {
         for (number, line) in
             text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//"))
         {
             for word in words.iter().filter(|word| line.contains(**word)) {
-                complaints.push(format!("{name}:{}: `{word}` is not allowed", number + 1));
+                problems.push(format!("{name}:{}: `{word}` is not allowed", number + 1));
             }
         }
     };
@@ -114,21 +87,7 @@ fn core_and_simulated_code_are_deterministic() {
     assert!(sources.iter().any(|(name, _)| name == "raft/src/core/election.rs"));
     for (name, text) in &sources {
         if name.starts_with("raft/src/core/") {
-            ban(
-                name,
-                text,
-                &[
-                    "tokio",
-                    "std::fs",
-                    "std::time",
-                    "rand::",
-                    "async ",
-                    "tracing",
-                    "std::net",
-                    "thread",
-                    "use labrpc",
-                ],
-            );
+            ban(name, text, &BANNED_IN_CORE);
         }
         if name.starts_with("raft/src/") || name.starts_with("labrpc/sim/src/") {
             ban(name, text, &["HashMap", "HashSet", "Instant::now", "SystemTime"]);
@@ -137,7 +96,7 @@ fn core_and_simulated_code_are_deterministic() {
         let is_real = |path: &str| ["node.rs", "node/thread.rs", "offline.rs"].contains(&path);
         if name.strip_prefix("kvserver/node/src/").is_some_and(|path| !is_real(path)) {
             let (code, _) = text.split_once("#[cfg(test)]\nmod ").unwrap_or((text, ""));
-            let real = [
+            let banned = [
                 "std::fs",
                 "std::thread",
                 "time::SystemTime",
@@ -145,13 +104,56 @@ fn core_and_simulated_code_are_deterministic() {
                 "tokio::net",
                 "cfg(test)",
             ];
-            ban(name, code, &real);
+            ban(name, code, &banned);
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
-/// The allowed dependencies between crates, not counting tests.
+/// Each crate, and the crates that it may depend on, not counting tests.
+const ALLOWED_DEPENDENCIES: &str = "
+raftlab-types:
+tracecheck-schema: raftlab-types
+tracecheck-judge: raftlab-types tracecheck-schema
+tracecheck: tracecheck-judge tracecheck-schema
+labrpc: raftlab-tokio tracecheck-schema
+labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
+labrpc-interpose:
+raftlab-tokio:
+raft: raftlab-types labrpc
+raft-wal: raft labrpc
+kvclient: raftlab-types labrpc raftlab-tokio
+kvserver: labrpc raft raftlab-tokio kvclient
+kv-store:
+kv-cluster: kv-store kvclient labrpc raftlab-tokio raftlab-types
+kv-load: kv-cluster kvclient labrpc raftlab-types
+kv-node: kv-http raftlab-tokio raftlab-types kv-cluster kv-store kvclient kvserver labrpc raft raft-wal
+kv-testing: kv-cluster kv-http kv-node kv-store kvclient labrpc raftlab-tokio raftlab-types testkit
+kv-simulation:
+kv-http: kv-cluster kv-store kvclient labrpc raftlab-types
+raftlab-operator: kv-cluster labrpc raftlab-types
+raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-schema
+raftlab-lesson: chaos raft raftlab-kvserver
+raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types
+adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
+protocol: labrpc raftlab-tokio
+protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck
+monitors: labrpc raftlab-types scenario tracecheck-judge
+raft-explore: labrpc raft raftlab-types scenario
+raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raftlab-types scenario tracecheck
+kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-wal scenario tracecheck
+scenario: raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
+labs: scenario tracecheck
+mutants: labs
+quiz: labs mutants scenario tracecheck
+chaos: kv-cluster kv-store kvclient labrpc raftlab-types tracecheck
+launch:
+testkit:
+starter: labs mutants scenario
+grader: labs mutants scenario starter tracecheck
+grading: labs scenario starter tracecheck mutants
+";
+
 #[test]
 fn crate_dependencies_follow_the_architecture() {
     let metadata = Command::new(env!("CARGO"))
@@ -164,138 +166,35 @@ fn crate_dependencies_follow_the_architecture() {
     let packages = metadata["packages"].as_array().expect("the output lists packages");
     let packages: Vec<_> = packages.iter().filter(|package| is_kit(&package["id"])).collect();
     let members: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
-    let count = |list: &str| metadata[list].as_array().into_iter().flatten().filter(|id| is_kit(id)).count();
+    let count = |key: &str| metadata[key].as_array().into_iter().flatten().filter(|id| is_kit(id)).count();
     assert_eq!(
         count("workspace_default_members") + 1,
         members.len(),
         "`cargo test` runs the tests of all packages except `raftlab-operator`"
     );
-    let allowed = BTreeMap::from([
-        ("raftlab-types", vec![]),
-        ("tracecheck-schema", vec!["raftlab-types"]),
-        ("tracecheck-judge", vec!["raftlab-types", "tracecheck-schema"]),
-        ("tracecheck", vec!["tracecheck-judge", "tracecheck-schema"]),
-        ("labrpc", vec!["raftlab-tokio", "tracecheck-schema"]),
-        ("labrpc-sim", vec!["labrpc", "labrpc-interpose", "raftlab-tokio", "raftlab-types"]),
-        ("labrpc-interpose", vec![]),
-        ("raftlab-tokio", vec![]),
-        ("raft", vec!["raftlab-types", "labrpc"]),
-        ("raft-wal", vec!["raft", "labrpc"]),
-        ("kvclient", vec!["raftlab-types", "labrpc", "raftlab-tokio"]),
-        ("kvserver", vec!["labrpc", "raft", "raftlab-tokio", "kvclient"]),
-        ("kv-store", vec![]),
-        ("kv-cluster", vec!["kv-store", "kvclient", "labrpc", "raftlab-tokio", "raftlab-types"]),
-        ("kv-load", vec!["kv-cluster", "kvclient", "labrpc", "raftlab-types"]),
-        (
-            "kv-node",
-            vec![
-                "kv-http",
-                "raftlab-tokio",
-                "raftlab-types",
-                "kv-cluster",
-                "kv-store",
-                "kvclient",
-                "kvserver",
-                "labrpc",
-                "raft",
-                "raft-wal",
-            ],
-        ),
-        (
-            "kv-testing",
-            vec![
-                "kv-cluster",
-                "kv-http",
-                "kv-node",
-                "kv-store",
-                "kvclient",
-                "labrpc",
-                "raftlab-tokio",
-                "raftlab-types",
-                "testkit",
-            ],
-        ),
-        ("kv-simulation", vec![]),
-        ("kv-http", vec!["kv-cluster", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
-        ("raftlab-operator", vec!["kv-cluster", "labrpc", "raftlab-types"]),
-        (
-            "raftlab-kvserver",
-            vec!["kv-cluster", "kv-http", "kv-node", "labrpc", "raftlab-types", "tracecheck-schema"],
-        ),
-        ("raftlab-lesson", vec!["chaos", "raft", "raftlab-kvserver"]),
-        ("raftlab-kv", vec!["kv-cluster", "kv-load", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
-        ("adversary", vec!["labrpc", "labrpc-sim", "raftlab-types", "scenario", "tracecheck-judge"]),
-        ("protocol", vec!["labrpc", "raftlab-tokio"]),
-        ("protocol-sim", vec!["adversary", "labrpc", "labrpc-sim", "protocol", "scenario", "tracecheck"]),
-        ("monitors", vec!["labrpc", "raftlab-types", "scenario", "tracecheck-judge"]),
-        ("raft-explore", vec!["labrpc", "raft", "raftlab-types", "scenario"]),
-        (
-            "raft-labs",
-            vec![
-                "adversary",
-                "labrpc",
-                "labrpc-sim",
-                "monitors",
-                "raft",
-                "raft-explore",
-                "raftlab-types",
-                "scenario",
-                "tracecheck",
-            ],
-        ),
-        (
-            "kvserver-labs",
-            vec![
-                "adversary",
-                "kvclient",
-                "kvserver",
-                "labrpc",
-                "labrpc-sim",
-                "monitors",
-                "raft",
-                "raft-wal",
-                "scenario",
-                "tracecheck",
-            ],
-        ),
-        (
-            "scenario",
-            vec![
-                "raftlab-types",
-                "tracecheck",
-                "tracecheck-schema",
-                "labrpc",
-                "labrpc-interpose",
-                "labrpc-sim",
-            ],
-        ),
-        ("labs", vec!["scenario", "tracecheck"]),
-        ("mutants", vec!["labs"]),
-        ("quiz", vec!["labs", "mutants", "scenario", "tracecheck"]),
-        ("chaos", vec!["kv-cluster", "kv-store", "kvclient", "labrpc", "raftlab-types", "tracecheck"]),
-        ("launch", vec![]),
-        ("testkit", vec![]),
-        ("starter", vec!["labs", "mutants", "scenario"]),
-        ("grader", vec!["labs", "mutants", "scenario", "starter", "tracecheck"]),
-        ("grading", vec!["labs", "scenario", "starter", "tracecheck", "mutants"]),
-    ]);
+    let allowed = ALLOWED_DEPENDENCIES.lines().filter_map(|line| line.split_once(':'));
+    let allowed: BTreeMap<&str, Vec<&str>> =
+        allowed.map(|(name, dependencies)| (name, dependencies.split_whitespace().collect())).collect();
     assert_eq!(
         members,
         allowed.keys().copied().collect::<BTreeSet<_>>(),
-        "a crate was added or removed; \
-        update this list"
+        "a crate was added or removed; update this list"
     );
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for package in packages {
         let name = package["name"].as_str().unwrap_or_default();
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            let (on, kind) = (dependency["name"].as_str().unwrap_or_default(), dependency["kind"].as_str());
-            if kind != Some("dev") && members.contains(on) && !allowed[name].contains(&on) {
-                complaints.push(format!("{name} must not depend on {on}"));
+            let dependency_name = dependency["name"].as_str().unwrap_or_default();
+            let kind = dependency["kind"].as_str();
+            if kind != Some("dev")
+                && members.contains(dependency_name)
+                && !allowed[name].contains(&dependency_name)
+            {
+                problems.push(format!("{name} must not depend on {dependency_name}"));
             }
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 /// Returns the dependencies of the selected packages, with their features.
@@ -331,24 +230,26 @@ fn production_servers_do_not_contain_the_simulation() {
 /// for `cargo labs`. If this test fails, add the feature to the workspace's dependency list.
 #[test]
 fn all_commands_share_dependency_builds() {
-    let all = cargo_tree("normal,build,dev", &[]);
-    let of = |package: &&str| {
-        cargo_tree("normal,build,dev", &["--package", package]).into_iter().filter(|one| !all.contains(one))
+    let workspace_tree = cargo_tree("normal,build,dev", &[]);
+    let differences = |package: &&str| {
+        cargo_tree("normal,build,dev", &["--package", package])
+            .into_iter()
+            .filter(|line| !workspace_tree.contains(line))
     };
-    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(of).collect());
+    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(differences).collect());
     // The cargo aliases and lab 5 build programs without the dev-dependencies.
     assert_no_problems(
-        cargo_tree("normal,build", &[]).into_iter().filter(|one| !all.contains(one)).collect(),
+        cargo_tree("normal,build", &[]).into_iter().filter(|line| !workspace_tree.contains(line)).collect(),
     );
 }
 
 #[test]
 fn lints_are_inherited_and_unsafe_code_is_confined() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for (name, text) in read_files("Cargo.toml") {
-        let own = name == "labrpc/interpose/Cargo.toml" && text.contains("unsafe_code = \"deny\"");
-        if text.contains("[package]") && !text.contains("[lints]\nworkspace = true") && !own {
-            complaints.push(format!("{name} does not inherit the workspace's lints"));
+        let has_own_lints = name == "labrpc/interpose/Cargo.toml" && text.contains("unsafe_code = \"deny\"");
+        if text.contains("[package]") && !text.contains("[lints]\nworkspace = true") && !has_own_lints {
+            problems.push(format!("{name} does not inherit the workspace's lints"));
         }
     }
     let mut lines = 0;
@@ -360,28 +261,27 @@ fn lints_are_inherited_and_unsafe_code_is_confined() {
         if allowed {
             lines += text.lines().filter(code).count();
         }
-        let has = text.lines().filter(code).any(|line| line.contains("unsafe ") || line.contains("unsafe("));
-        if has && !allowed {
-            complaints.push(format!("{name} has unsafe code; only linux.rs and allocator.rs may"));
+        let has_unsafe =
+            text.lines().filter(code).any(|line| line.contains("unsafe ") || line.contains("unsafe("));
+        if has_unsafe && !allowed {
+            problems.push(format!("{name} has unsafe code; only linux.rs and allocator.rs may"));
         }
     }
     if !(1..=MAX_UNSAFE_LINES).contains(&lines) {
-        complaints.push(format!(
+        problems.push(format!(
             "the files with unsafe code have {lines} lines; the maximum is {MAX_UNSAFE_LINES}"
         ));
     }
     let workspace = fs::read_to_string(root().join("Cargo.toml")).expect("the workspace has a manifest");
     assert!(workspace.contains("unsafe_code = \"forbid\""));
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 #[test]
 fn documents_refer_to_existing_files_and_aliases() {
-    let config = fs::read_to_string(root().join(".cargo/config.toml")).expect(
-        "the file with the aliases \
-        exists",
-    );
-    let mut complaints = Vec::new();
+    let config =
+        fs::read_to_string(root().join(".cargo/config.toml")).expect("the file with the aliases exists");
+    let mut problems = Vec::new();
     // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
     for (name, text) in
         read_files(".md").into_iter().filter(|(name, _)| !name.ends_with("instructors/extend.md"))
@@ -389,18 +289,18 @@ fn documents_refer_to_existing_files_and_aliases() {
         for (number, line) in text.lines().enumerate() {
             for alias in ["labs", "tracecheck", "grade", "kit", "kvserver", "kv"] {
                 if line.contains(&format!("cargo {alias}")) && !config.contains(&format!("{alias} = ")) {
-                    complaints.push(format!("{name}:{}: unknown alias {alias}", number + 1));
+                    problems.push(format!("{name}:{}: unknown alias {alias}", number + 1));
                 }
             }
             for word in line.split('`').skip(1).step_by(2) {
                 let is_path = word.contains('/') && !word.contains([' ', '<', '*', '…', ':', '$']);
                 if is_path && !word.starts_with("target/") && !root().join(word).exists() {
-                    complaints.push(format!("{name}:{}: {word} does not exist", number + 1));
+                    problems.push(format!("{name}:{}: {word} does not exist", number + 1));
                 }
             }
         }
     }
-    assert_no_problems(complaints);
+    assert_no_problems(problems);
 }
 
 #[test]

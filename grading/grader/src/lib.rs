@@ -13,12 +13,15 @@
 //! could access the results is held for review. If the kit or the machine fails, the result is *not graded*, never a zero.
 
 #[macro_use]
+mod html;
+#[macro_use]
 mod say;
 
 pub mod cli;
 pub mod commands;
 mod dates;
 pub mod delivery;
+mod disk;
 pub mod exam;
 pub mod grades;
 pub mod intake;

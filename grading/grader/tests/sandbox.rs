@@ -1,5 +1,6 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
 
+use crate::support::{error_message, temp_dir, write_file};
 use grader::runner::submission::start_judge;
 use grader::runner::toolchain::Toolchain;
 use grader::runner::workshop::{Product, Workshop};
@@ -19,40 +20,34 @@ const GRADE: &str = env!("CARGO_BIN_EXE_grade");
 /// Returns both sandboxes.
 fn sandboxes() -> [Sandbox; 2] {
     [Level::Full, Level::Contained].map(|level| {
-        Sandbox::at(level).unwrap_or_else(|error| testkit::missing(format!("no sandbox `{level}`: {error}")))
+        Sandbox::at(level)
+            .unwrap_or_else(|error| testkit::missing(format!("no sandbox `{level}`: {error:#}")))
     })
 }
 
+/// Returns the job for a student's program, which starts in its writable folder if it has one.
+fn job<'a>(program: &'a (impl AsRef<Path> + ?Sized), writable: &'a [PathBuf], limits: Limits) -> Job<'a> {
+    let directory = writable.first().map_or(Path::new("/"), PathBuf::as_path);
+    Job { program: program.as_ref(), directory, readable: &[], writable, limits, purpose: Purpose::Run }
+}
+
 /// Returns the command for the test program, with its own folder.
-fn attempt(sandbox: &Sandbox, own: &[PathBuf], limits: Limits, arguments: &[&str]) -> Command {
-    let directory = own.first().map_or(Path::new("/"), PathBuf::as_path);
-    let work = Job {
-        program: GRADE.as_ref(),
-        directory,
-        readable: &[],
-        writable: own,
-        limits,
-        purpose: Purpose::Run,
-    };
-    let mut command = sandbox.command(&work);
+fn attempt(sandbox: &Sandbox, writable: &[PathBuf], arguments: &[&str]) -> Command {
+    let mut command = sandbox.command(&job(GRADE, writable, Limits::RUN));
     command.args(["inside", "try"]).args(arguments);
     command
 }
 
 fn folder() -> (tempfile::TempDir, Vec<PathBuf>) {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let path = folder.path().to_owned();
     (folder, vec![path])
 }
 
 pub(crate) fn every_protection_works() {
     for sandbox in sandboxes() {
-        let fallen: Vec<_> = examine(&sandbox)
-            .expect("the attempts can be prepared")
-            .into_iter()
-            .filter(|one| !one.works)
-            .collect();
-        assert!(fallen.is_empty(), "{}: {fallen:#?}", sandbox.level());
+        let findings = examine(&sandbox).expect("the attempts can be prepared");
+        assert!(findings.iter().all(|finding| finding.works), "{}: {findings:#?}", sandbox.level());
     }
 }
 
@@ -61,29 +56,29 @@ pub(crate) fn every_protection_works() {
 fn chroot_without_landlock() -> Sandbox {
     use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
     let calls = [(libc::SYS_landlock_create_ruleset, Vec::new())].into();
-    let processor = std::env::consts::ARCH.try_into().expect("seccomp supports this processor");
+    let arch = std::env::consts::ARCH.try_into().expect("seccomp supports this processor");
     let missing = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
-    let filter = SeccompFilter::new(calls, SeccompAction::Allow, missing, processor).expect("a valid filter");
+    let filter = SeccompFilter::new(calls, SeccompAction::Allow, missing, arch).expect("a valid filter");
     seccompiler::apply_filter(&BpfProgram::try_from(filter).expect("a valid filter")).expect("seccomp works");
-    let error = Sandbox::at(Level::Contained).expect_err("Landlock is missing");
+    let error = error_message(Sandbox::at(Level::Contained));
     assert!(error.contains("--sandbox chroot"), "{error}");
     Sandbox::at(Level::Chroot)
-        .unwrap_or_else(|error| testkit::missing(format!("no sandbox `chroot`: {error}")))
+        .unwrap_or_else(|error| testkit::missing(format!("no sandbox `chroot`: {error:#}")))
 }
 
 pub(crate) fn every_protection_works_without_landlock() {
     let test = || {
         let sandbox = chroot_without_landlock();
         let findings = examine(&sandbox).expect("the attempts can be prepared");
-        assert!(findings.iter().all(|one| one.works), "{findings:#?}");
+        assert!(findings.iter().all(|finding| finding.works), "{findings:#?}");
         // Links that an earlier program left in its folder do not redirect the copies.
-        let ((_kept, own), (_other, outside)) = (folder(), folder());
+        let (_guard, writable) = folder();
+        let (_outside_guard, outside) = folder();
         for name in ["lib", "dev"] {
-            std::os::unix::fs::symlink(&outside[0], own[0].join(name)).expect("the folder is writable");
+            std::os::unix::fs::symlink(&outside[0], writable[0].join(name)).expect("the folder is writable");
         }
-        let status =
-            attempt(&sandbox, &own, Limits::RUN, &["write", "file"]).status().expect("the command starts");
-        assert!(status.success() && own[0].join("file").exists());
+        let status = attempt(&sandbox, &writable, &["write", "file"]).status().expect("the command starts");
+        assert!(status.success() && writable[0].join("file").exists());
         assert_eq!(std::fs::read_dir(&outside[0]).expect("the folder exists").count(), 0);
     };
     // A seccomp filter cannot be removed, so it gets a thread of its own.
@@ -100,9 +95,10 @@ pub(crate) fn the_x32_interface_is_blocked() {
             let why = std::io::Error::last_os_error().raw_os_error();
             std::process::exit(if done < 0 { why.unwrap() } else { 0 })
         }";
-    let (_kept, own) = folder();
-    let (source, program) = (own[0].join("call.rs"), own[0].join("call"));
-    std::fs::write(&source, PROGRAM).expect("the folder is writable");
+    let (_guard, writable) = folder();
+    let source = writable[0].join("call.rs");
+    let program = writable[0].join("call");
+    write_file(&source, PROGRAM);
     let rustc = Command::new("rustc")
         .args([&source, Path::new("-o"), &program])
         .status()
@@ -111,16 +107,9 @@ pub(crate) fn the_x32_interface_is_blocked() {
     for sandbox in sandboxes() {
         // `getpid`, `kill`, and the x32-specific number for `ptrace`.
         for call in ["39", "62", "521"] {
-            let work = Job {
-                program: &program,
-                directory: &own[0],
-                readable: &[],
-                writable: &own,
-                limits: Limits::RUN,
-                purpose: Purpose::Run,
-            };
-            let ended = sandbox.command(&work).arg(call).status().expect("the command starts");
-            assert_eq!(ended.code(), Some(1), "{}: {call} is not EPERM", sandbox.level());
+            let job = job(&program, &writable, Limits::RUN);
+            let outcome = sandbox.command(&job).arg(call).status().expect("the command starts");
+            assert_eq!(outcome.code(), Some(1), "{}: {call} is not EPERM", sandbox.level());
         }
     }
 }
@@ -128,9 +117,9 @@ pub(crate) fn the_x32_interface_is_blocked() {
 /// In labs 1 and 3, the student's service is linked into the judge.
 pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let workshop = Workshop::acquire(&own[0], &sandbox).expect("the folder is writable");
-        let program = Binary::at(GRADE.into(), own[0].clone());
+        let (_guard, writable) = folder();
+        let workshop = Workshop::acquire(&writable[0], &sandbox).expect("the folder is writable");
+        let program = Binary::at(GRADE.into(), writable[0].clone());
         let (judge, cores) = start_judge(Product::Tests(&["kvserver"]), &program, &program, &workshop)
             .expect("creating the command starts nothing");
         let command = judge.command("run");
@@ -142,19 +131,16 @@ pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
 /// Submissions are built inside the course tree, whose cargo configuration defines aliases.
 pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let (place, settings) = (own[0].join("place"), own[0].join(".cargo"));
-        let tree = place.join("tree");
-        for folder in [&tree, &settings] {
-            std::fs::create_dir_all(folder).expect("the folder is writable");
-        }
-        std::fs::write(settings.join("config.toml"), "[alias]\nb = 'build'\n")
-            .expect("the folder is writable");
+        let (_guard, writable) = folder();
+        let class = writable[0].join("place");
+
+        let tree = class.join("tree");
+        write_file(writable[0].join(".cargo/config.toml"), "[alias]\nb = 'build'\n");
         let manifest = "[package]\nname = 'a'\nedition = '2024'\n[lib]\npath = 'lib.rs'\n";
-        std::fs::write(tree.join("Cargo.toml"), manifest).expect("the folder is writable");
-        std::fs::write(tree.join("lib.rs"), "").expect("the folder is writable");
-        let toolchain = Toolchain::find(&own[0]).expect("a Rust toolchain is installed");
-        let mut cargo = toolchain.cargo(&sandbox, &tree, &place, Duration::from_secs(60));
+        write_file(tree.join("Cargo.toml"), manifest);
+        write_file(tree.join("lib.rs"), "");
+        let toolchain = Toolchain::find(&writable[0]).expect("a Rust toolchain is installed");
+        let mut cargo = toolchain.cargo(&sandbox, &tree, &class, Duration::from_secs(60));
         let output =
             cargo.args(["metadata", "--no-deps", "--format-version=1"]).output().expect("the command starts");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -165,34 +151,37 @@ pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
 pub(crate) fn without_isolation_attempts_succeed_and_limits_apply() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let findings = examine(&sandbox).expect("the attempts can be prepared");
-    let is_limit = |what: &str| {
-        what.contains("is enforced") || what.contains("own folder") || what.contains("background processes")
+    let is_limit = |description: &str| {
+        description.contains("is enforced")
+            || description.contains("own folder")
+            || description.contains("background processes")
     };
     // Process limits do not apply to root.
     let (protections, limits): (Vec<_>, Vec<_>) = findings
         .iter()
-        .filter(|one| !one.description.contains("process limit"))
-        .partition(|one| !is_limit(one.description));
+        .filter(|finding| !finding.description.contains("process limit"))
+        .partition(|finding| !is_limit(finding.description));
     assert_eq!(protections.len(), 5);
     assert!(
-        protections.iter().all(|one| !one.works && one.observed.contains("exited with code 0")),
+        protections.iter().all(|finding| !finding.works && finding.observed.contains("exited with code 0")),
         "{protections:#?}"
     );
-    assert!(limits.iter().all(|one| one.works), "{limits:#?}");
+    assert!(limits.iter().all(|finding| finding.works), "{limits:#?}");
 }
 
 pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let socket = own[0].join("socket");
-        let mut server = attempt(&sandbox, &own, Limits::RUN, &["serve", socket.to_str().expect("UTF-8")]);
+        let (_guard, writable) = folder();
+        let socket = writable[0].join("socket");
+        let mut server = attempt(&sandbox, &writable, &["serve", socket.to_str().expect("UTF-8")]);
         let mut server = server.spawn().expect("the command starts");
         for _ in 0..3 {
-            let mut said = String::new();
+            let mut output = String::new();
             wait_until("the server has started", || {
-                UnixStream::connect(&socket).is_ok_and(|mut stream| stream.read_to_string(&mut said).is_ok())
+                UnixStream::connect(&socket)
+                    .is_ok_and(|mut stream| stream.read_to_string(&mut output).is_ok())
             });
-            assert_eq!(said, "hello");
+            assert_eq!(output, "hello");
         }
         server.kill().expect("the process is running");
         server.wait().expect("the process has exited");
@@ -202,11 +191,11 @@ pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
 
 pub(crate) fn killing_the_watcher_kills_the_program() {
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
-        let (early, late) = (own[0].join("early"), own[0].join("late"));
+        let (_guard, writable) = folder();
+        let early = writable[0].join("early");
+        let late = writable[0].join("late");
         let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
-        let mut command =
-            attempt(&sandbox, &own, Limits::RUN, &["leave-and-wait", &texts[0], "600", &texts[1]]);
+        let mut command = attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
         wait_until("the program has started", || early.exists());
         watcher.kill().expect("the process is running");
@@ -220,7 +209,7 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
 /// killed.
 pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
     for sandbox in sandboxes() {
-        let command = attempt(&sandbox, &[], Limits::RUN, &["wait", "60000"]);
+        let command = attempt(&sandbox, &[], &["wait", "60000"]);
         let mut orphan = Command::new("/bin/sh");
         orphan.args(["-c", "\"$@\"; exit $?", "sh"]).arg(command.get_program()).args(command.get_args());
         let status = orphan.env_clear().status().expect("a shell is installed");
@@ -231,15 +220,8 @@ pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
 pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let end = |script: &str| {
-        let work = Job {
-            program: "/bin/sh".as_ref(),
-            directory: "/".as_ref(),
-            readable: &[],
-            writable: &[],
-            limits: Limits { time: Duration::from_millis(200), ..Limits::RUN },
-            purpose: Purpose::Run,
-        };
-        let output = sandbox.command(&work).args(["-c", script]).output().expect("a shell is installed");
+        let job = job("/bin/sh", &[], Limits { time: Duration::from_millis(200), ..Limits::RUN });
+        let output = sandbox.command(&job).args(["-c", script]).output().expect("a shell is installed");
         (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
     };
     assert_eq!(end("echo said; exit 3"), (Outcome::Code(3), "said\n".to_owned()));
@@ -250,15 +232,8 @@ pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
 
 pub(crate) fn a_missing_program_is_reported_as_not_started() {
     for sandbox in sandboxes() {
-        let work = Job {
-            program: "/bin/nobody-has-this".as_ref(),
-            directory: "/".as_ref(),
-            readable: &[],
-            writable: &[],
-            limits: Limits::RUN,
-            purpose: Purpose::Run,
-        };
-        let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
+        let job = job("/bin/nobody-has-this", &[], Limits::RUN);
+        let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
         assert_eq!(Outcome::from_status(output.status), Outcome::NotStarted);
         assert!(String::from_utf8_lossy(&output.stderr).contains("nobody-has-this"));
     }
@@ -266,52 +241,45 @@ pub(crate) fn a_missing_program_is_reported_as_not_started() {
 
 /// Root runs students' programs as another user.
 pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
-    let (_kept, closed) = folder();
-    let program = closed[0].join("program");
+    let (_guard, private) = folder();
+    let program = private[0].join("program");
     std::fs::copy("/bin/true", &program).expect("the folder is writable");
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700))
         .expect("the test owns the file");
     for sandbox in sandboxes() {
-        let work = Job {
-            program: &program,
-            directory: "/".as_ref(),
-            readable: &[],
-            writable: &[],
-            limits: Limits::RUN,
-            purpose: Purpose::Run,
-        };
-        let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
-        let (ended, errors) =
-            (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned());
-        let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
-        assert_eq!(ended, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
+        let job = job(&program, &[], Limits::RUN);
+        let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
+        let outcome = Outcome::from_status(output.status);
+        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+        let is_root = std::fs::metadata("/proc/self").is_ok_and(|writable| writable.uid() == 0);
+        assert_eq!(outcome, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
         assert_eq!(errors.contains("chmod o+rX"), is_root, "{errors}");
     }
 }
 
 /// Student code can reference any file on the machine at compile time.
 pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
-    let said = |command: &mut Command| {
+    let output = |command: &mut Command| {
         String::from_utf8_lossy(&command.output().expect("the command starts").stdout).trim().to_owned()
     };
-    let sysroot = PathBuf::from(said(Command::new("rustc").args(["--print", "sysroot"])));
-    let (_other, outside) = folder();
+    let sysroot = PathBuf::from(output(Command::new("rustc").args(["--print", "sysroot"])));
+    let (_outside_guard, outside) = folder();
     let secret = outside[0].join("secret");
-    std::fs::write(&secret, "the hidden tests").expect("the folder is writable");
+    write_file(&secret, "the hidden tests");
     for sandbox in sandboxes() {
-        let (_kept, own) = folder();
+        let (_guard, writable) = folder();
         let compile = |code: &str| {
-            std::fs::write(own[0].join("main.rs"), code).expect("the folder is writable");
-            let work = Job {
+            write_file(writable[0].join("main.rs"), code);
+            let job = Job {
                 program: &sysroot.join("bin/rustc"),
-                directory: &own[0],
+                directory: &writable[0],
                 readable: std::slice::from_ref(&sysroot),
-                writable: &own,
+                writable: &writable,
                 limits: Limits::BUILD,
                 purpose: Purpose::Build,
             };
             let output = sandbox
-                .command(&work)
+                .command(&job)
                 .env("PATH", "/usr/bin")
                 .arg("main.rs")
                 .output()
@@ -319,9 +287,9 @@ pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
             (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned())
         };
         assert_eq!(compile("fn main() {}"), (Outcome::Code(0), String::new()), "{}", sandbox.level());
-        assert!(own[0].join("main").exists());
-        let (ended, errors) = compile(&format!("fn main() {{ print!(include_str!({secret:?})) }}"));
-        assert_eq!(ended, Outcome::Code(1));
+        assert!(writable[0].join("main").exists());
+        let (outcome, errors) = compile(&format!("fn main() {{ print!(include_str!({secret:?})) }}"));
+        assert_eq!(outcome, Outcome::Code(1));
         assert!(errors.contains("couldn't read"), "{errors}");
     }
 }

@@ -3,6 +3,7 @@
 
 use super::BOOK;
 use crate::bench::Course;
+use anyhow::{Context, bail};
 use labs::error::CliError;
 use labs::files::Files;
 use mutants::tree::Tree;
@@ -32,7 +33,7 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
     let tree = Tree::open(&course.workspace.root, &course.files)?;
     tree.touch_all()?;
     for (line, step) in &steps {
-        execute(&tree, step).map_err(|why| CliError::failed(format!("{page}:{line}: {why}")))?;
+        execute(&tree, step).with_context(|| format!("{page}:{line}"))?;
     }
     println!("All {} steps in {page} succeeded.", steps.len());
     Ok(ExitCode::SUCCESS)
@@ -43,15 +44,15 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error for the first change that no longer applies, with its line number.
-pub fn check_changes_apply(files: &Files) -> Result<(), String> {
+pub fn check_changes_apply(files: &Files) -> anyhow::Result<()> {
     let page = format!("{BOOK}instructors/extend.md");
     let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let steps = steps(&text);
-    let folder = tempfile::tempdir().map_err(|why| format!("cannot create a temporary directory: {why}"))?;
+    let folder = crate::bench::temporary_directory()?;
     let changed = |step: &Step<'_>| match step {
         Step::Apply(patch) => {
-            let named = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));
-            named.map(str::to_owned).collect::<Vec<_>>()
+            let paths = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));
+            paths.map(str::to_owned).collect::<Vec<_>>()
         }
         Step::Write { .. } | Step::Run(_) => Vec::new(),
     };
@@ -61,31 +62,32 @@ pub fn check_changes_apply(files: &Files) -> Result<(), String> {
         }
     }
     for (line, step) in &steps {
-        let done = match step {
+        let result = match step {
             Step::Write { path, text } => write(folder.path(), path, text.as_bytes()),
             Step::Apply(patch) => apply(folder.path(), patch),
             Step::Run(_) => Ok(()),
         };
-        done.map_err(|why| format!("{page}:{line}: {why}"))?;
+        result.with_context(|| format!("{page}:{line}"))?;
     }
     Ok(())
 }
 
 /// Returns the page's steps with their line numbers.
 fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
-    let (mut steps, mut file) = (Vec::new(), None);
+    let mut steps = Vec::new();
+    let mut file = None;
     let mut lines = (1..).zip(page.lines());
     while let Some((number, line)) = lines.next() {
         if let Some(rest) = line.strip_prefix(NEW_FILE_PREFIX) {
             file = rest.split('`').next();
         }
         let Some(language) = line.strip_prefix("```") else { continue };
-        let inside = lines.by_ref().take_while(|(_, line)| !line.starts_with("```"));
+        let block = lines.by_ref().take_while(|(_, line)| !line.starts_with("```"));
         if language == "sh" {
-            steps.extend(inside.map(|(number, line)| (number, Step::Run(line))));
+            steps.extend(block.map(|(number, line)| (number, Step::Run(line))));
             continue;
         }
-        let text = inside.map(|(_, line)| format!("{line}\n")).collect();
+        let text = block.map(|(_, line)| format!("{line}\n")).collect();
         match (file.take(), language) {
             (Some(path), _) => steps.push((number, Step::Write { path, text })),
             (None, "diff") => steps.push((number, Step::Apply(text))),
@@ -95,7 +97,7 @@ fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
     steps
 }
 
-fn execute(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
+fn execute(tree: &Tree<'_>, step: &Step<'_>) -> anyhow::Result<()> {
     match step {
         Step::Write { path, text } => write(tree.root(), path, text.as_bytes()),
         Step::Apply(patch) => apply(tree.root(), patch),
@@ -103,34 +105,30 @@ fn execute(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
     }
 }
 
-fn write(root: &Path, path: &str, bytes: &[u8]) -> Result<(), String> {
+fn write(root: &Path, path: &str, bytes: &[u8]) -> anyhow::Result<()> {
     let path = root.join(path);
     let folder = path.parent().unwrap_or(root);
-    let written = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, bytes));
-    written.map_err(|why| format!("cannot write {}: {why}", path.display()))
+    let result = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, bytes));
+    result.with_context(|| format!("cannot write {}", path.display()))
 }
 
-fn apply(root: &Path, patch: &str) -> Result<(), String> {
+fn apply(root: &Path, patch: &str) -> anyhow::Result<()> {
     let mut git = Command::new("git");
     // The copy is inside a checkout that ignores it. Without this variable, git would apply nothing and still report
     // success.
     git.args(["apply", "-"]).current_dir(root).env("GIT_CEILING_DIRECTORIES", root.parent().unwrap_or(root));
-    let mut git = git
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(|why| format!("cannot start git: {why}"))?;
-    let mut input = git.stdin.take().ok_or("cannot write to git's standard input")?;
-    input.write_all(patch.as_bytes()).map_err(|why| format!("cannot pass the patch to git: {why}"))?;
+    let mut git = git.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().context("cannot start git")?;
+    let mut input = git.stdin.take().context("cannot write to git's standard input")?;
+    input.write_all(patch.as_bytes()).context("cannot pass the patch to git")?;
     drop(input);
-    let ended = git.wait_with_output().map_err(|why| format!("cannot read git's output: {why}"))?;
-    match ended.status.success() {
+    let output = git.wait_with_output().context("cannot read git's output")?;
+    match output.status.success() {
         true => Ok(()),
-        false => Err(format!("this change no longer applies:\n{}", String::from_utf8_lossy(&ended.stderr))),
+        false => bail!("this change no longer applies:\n{}", String::from_utf8_lossy(&output.stderr)),
     }
 }
 
-fn run(tree: &Tree<'_>, command: &str) -> Result<(), String> {
+fn run(tree: &Tree<'_>, command: &str) -> anyhow::Result<()> {
     eprintln!("  {command}");
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).current_dir(tree.root()).stdin(Stdio::null());
@@ -138,16 +136,16 @@ fn run(tree: &Tree<'_>, command: &str) -> Result<(), String> {
     if let Some(target) = tree.target() {
         shell.env("CARGO_TARGET_DIR", target);
     }
-    let ended = shell.output().map_err(|why| format!("cannot start a shell: {why}"))?;
-    let printed = String::from_utf8_lossy(&ended.stdout);
+    let output = shell.output().context("cannot start a shell")?;
+    let printed = String::from_utf8_lossy(&output.stdout);
     let mut tests = printed.lines().filter(|line| line.starts_with("running ")).peekable();
     if tests.peek().is_some() && tests.all(|line| line.starts_with("running 0 ")) {
-        return Err(format!("`{command}` runs no tests"));
+        bail!("`{command}` runs no tests");
     }
-    if ended.status.success() {
+    if output.status.success() {
         return Ok(());
     }
-    let said =
-        [ended.stdout, ended.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    Err(format!("`{command}` failed:\n{}", said.trim_end()))
+    let text =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    bail!("`{command}` failed:\n{}", text.trim_end())
 }

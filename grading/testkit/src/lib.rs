@@ -71,15 +71,15 @@ pub fn run(tests: Vec<Test>) -> ExitCode {
     libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit_code()
 }
 
-/// Waits until `is_done` returns true. `what` completes the phrase "waiting until …".
+/// Waits until `is_done` returns true. `condition` completes the phrase "waiting until …".
 ///
 /// # Panics
 /// Panics after [`TIMEOUT`].
 #[track_caller]
-pub fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+pub fn wait_until(condition: &str, mut is_done: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !is_done() {
-        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}, waiting until {what}");
+        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}, waiting until {condition}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

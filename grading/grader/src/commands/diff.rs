@@ -22,10 +22,10 @@ const MIN_DIFFERENCE: f64 = 0.005;
 /// # Errors
 /// Returns an error if either folder contains no grades.
 pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
-    let [old, new] = [&arguments.old, &arguments.new].map(|place| Gradebook::load(&Store::open(place)?));
-    let (text, falls) = changes(&old?.rows, &new?.rows);
+    let [old, new] = [&arguments.old, &arguments.new].map(|path| Gradebook::load(&Store::open(path)?));
+    let (text, has_dropped) = changes(&old?.rows, &new?.rows);
     say!("{}", text.trim_end_matches('\n'));
-    Ok(ExitCode::from(u8::from(falls)))
+    Ok(ExitCode::from(u8::from(has_dropped)))
 }
 
 /// Describes every changed grade and the reasons for the change. Also returns whether any grade dropped.
@@ -33,20 +33,23 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     fn by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
         rows.iter().map(|row| (&row.member.id, row)).collect()
     }
-    let (old, new) = (by_id(old), by_id(new));
-    let (mut out, mut falls, mut same) = (String::new(), 0, 0);
+    let old = by_id(old);
+    let new = by_id(new);
+    let mut out = String::new();
+    let mut lower_count = 0;
+    let mut unchanged = 0;
     let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
     for id in ids {
         match (old.get(id), new.get(id)) {
             (Some(before), Some(after)) => match student_changes(before, after) {
-                None => same += 1,
+                None => unchanged += 1,
                 Some((text, is_lower)) => {
                     out.push_str(&text);
-                    falls += usize::from(is_lower);
+                    lower_count += usize::from(is_lower);
                 }
             },
             (Some(_), None) => {
-                falls += 1;
+                lower_count += 1;
                 let _ = writeln!(out, "! {id}: graded before, but not now");
             }
             (None, _) => {
@@ -54,25 +57,21 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
             }
         }
     }
-    let verdict = if falls == 0 {
+    let verdict = if lower_count == 0 {
         "no grade is lower".to_owned()
     } else {
-        format!("lower grades: {falls}, marked with !")
+        format!("lower grades: {lower_count}, marked with !")
     };
-    let _ = writeln!(
-        out,
-        "{}{same} of {} unchanged; {verdict}.",
-        if out.is_empty() { "" } else { "\n" },
-        old.len()
-    );
-    (out, falls > 0)
+    let separator = if out.is_empty() { "" } else { "\n" };
+    let _ = writeln!(out, "{separator}{unchanged} of {} unchanged; {verdict}.", old.len());
+    (out, lower_count > 0)
 }
 
 /// Prints the grades, and the changes since `before`.
-pub fn report(store: &Store, book: &Gradebook, before: &[Row]) {
-    summary::report(store, book);
+pub fn report(store: &Store, gradebook: &Gradebook, before: &[Row]) {
+    summary::report(store, gradebook);
     if !before.is_empty() {
-        say!("\n{}", changes_since(before, &book.rows).trim_end_matches('\n'));
+        say!("\n{}", changes_since(before, &gradebook.rows).trim_end_matches('\n'));
     }
 }
 
@@ -82,19 +81,15 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     let mut out = String::new();
     for old in before {
         let Some(new) = after.iter().find(|new| new.member.id == old.member.id) else {
-            let _ = writeln!(
-                out,
-                "! {}: {} → no longer in the class",
-                old.member.display_name(),
-                format_points(old.points("").points)
-            );
+            let points = format_points(old.points("").points);
+            let _ = writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
             continue;
         };
         let parts = || old.student.parts.keys().chain(new.student.parts.keys());
         // A part also counts as changed if it was ungraded and now scores zero.
         let is_changed = |part: &str| {
             let [old, new] = [old, new].map(|row| row.points(part));
-            differs(old.points, new.points) || differs(old.open, new.open)
+            differs(old.points, new.points) || differs(old.ungraded, new.ungraded)
         };
         let Some((text, _)) =
             student_changes(old, new).filter(|_| is_changed("") || parts().any(|part| is_changed(part)))
@@ -122,11 +117,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     let mut reasons = String::new();
     let [old, new] = [before, after].map(|row| row.member.submission.as_deref());
     if let (true, Some(new)) = (old != new, new) {
-        let _ = writeln!(
-            reasons,
-            "      the submission that counts is now {new}, previously {}",
-            old.unwrap_or("nothing")
-        );
+        let old = old.unwrap_or("nothing");
+        let _ = writeln!(reasons, "      the submission that counts is now {new}, previously {old}");
     }
     for (name, part) in &after.student.parts {
         let Some(previous) = before.student.parts.get(name) else {
@@ -140,9 +132,9 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
             let earlier = previous.results.iter().find(|earlier| earlier.test == result.test);
             reasons.push_str(&test_change(earlier, result).unwrap_or_default());
         }
-        let is_left = |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
-        for gone in previous.results.iter().filter(|earlier| !is_left(earlier)) {
-            let _ = writeln!(reasons, "      {}: this test no longer exists", gone.test);
+        let still_exists = |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
+        for removed in previous.results.iter().filter(|earlier| !still_exists(earlier)) {
+            let _ = writeln!(reasons, "      {}: this test no longer exists", removed.test);
         }
         let [old, new] =
             [previous, part].map(|part| part.ceiling.as_ref().map(|_| ceiling::ceiling_message(name, part)));
@@ -158,23 +150,19 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
         }
         let [old, new] = [before, after].map(|row| row.late.get(*name).copied().unwrap_or(0.0));
         if differs(old, new) {
-            let _ = writeln!(
-                reasons,
-                "      {name}: the late penalty is {} points; it was {}",
-                format_points(new),
-                format_points(old)
-            );
+            let [old, new] = [old, new].map(format_points);
+            let _ = writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
         }
     }
-    for (one, other, word) in [(before, after, "no longer "), (after, before, "")] {
-        for gift in one.adjustments.iter().filter(|gift| !other.adjustments.contains(gift)) {
-            let sign = if gift.points < 0.0 { "" } else { "+" };
+    for (row, other, word) in [(before, after, "no longer "), (after, before, "")] {
+        for adjustment in row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment))
+        {
             let _ = writeln!(
                 reasons,
-                "      {word}{sign}{} for {}: {}",
-                format_points(gift.points),
-                gift.part,
-                gift.why
+                "      {word}{} for {}: {}",
+                adjustment.signed_points(),
+                adjustment.part,
+                adjustment.reason
             );
         }
     }
@@ -186,19 +174,17 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     }
     // Flags a part whose points dropped even if newly graded parts raise the total. Points that are now ungraded are
     // not lost yet, but need attention.
-    let falls = |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
-    let is_lower = falls("") || parts.iter().any(|name| falls(name));
+    let has_dropped = |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
+    let is_lower = has_dropped("") || parts.iter().any(|name| has_dropped(name));
     let mark = if is_lower { "!" } else { " " };
     let [old, new] = [before, after].map(|row| row.points("").format_short());
-    Some((
-        format!("{mark} {}: {old} → {new}\n{reasons}", text::single_line(&after.member.display_name())),
-        is_lower,
-    ))
+    let name = text::single_line(&after.member.display_name());
+    Some((format!("{mark} {name}: {old} → {new}\n{reasons}"), is_lower))
 }
 
 /// Returns whether points differ by more than a rounding error.
-fn differs(one: f64, other: f64) -> bool {
-    (one - other).abs() > MIN_DIFFERENCE
+fn differs(left: f64, other: f64) -> bool {
+    (left - other).abs() > MIN_DIFFERENCE
 }
 
 /// Describes how a test's contribution to the grade has changed.
@@ -208,7 +194,7 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
         Status::Failed => "failed",
         Status::NotGraded => "not graded",
     };
-    let line = |what: String| Some(format!("      {}: {what}\n", after.test));
+    let line = |change: String| Some(format!("      {}: {change}\n", after.test));
     let reason = |result: &TestResult| match &result.reason {
         Some(reason) => format!(" ({})", text::single_line(reason)),
         None => String::new(),
@@ -216,8 +202,8 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
     match before {
         None => line(format!("new test, {}{}", word(after.status), reason(after))),
         Some(before) if before.status != after.status => {
-            let why = if after.status == Status::Passed { reason(before) } else { reason(after) };
-            line(format!("{} → {}{why}", word(before.status), word(after.status)))
+            let reason = if after.status == Status::Passed { reason(before) } else { reason(after) };
+            line(format!("{} → {}{reason}", word(before.status), word(after.status)))
         }
         Some(before) if before.worth != after.worth => line(format!(
             "now worth {} points, previously {}",
@@ -230,25 +216,21 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
 
 /// Describes how the conditions of the two runs differed.
 fn condition_changes(before: &PartResult, after: &PartResult) -> String {
-    let mut all = Vec::new();
-    if before.files != after.files {
-        all.push("different files were submitted");
-    }
-    if before.terms.kit != after.terms.kit {
-        all.push("the kit has changed");
-    }
-    if before.terms.seeds != after.terms.seeds {
-        all.push("the seeds were different");
-    }
-    if before.terms.solved != after.terms.solved {
-        all.push("solutions had been released up to a different part");
-    }
-    if before.terms.sandbox != after.terms.sandbox {
-        all.push("the sandbox was different");
-    }
-    if all.is_empty() {
+    let differences = [
+        (before.files != after.files, "different files were submitted"),
+        (before.conditions.kit != after.conditions.kit, "the kit has changed"),
+        (before.conditions.seeds != after.conditions.seeds, "the seeds were different"),
+        (
+            before.conditions.solved != after.conditions.solved,
+            "solutions had been released up to a different part",
+        ),
+        (before.conditions.sandbox != after.conditions.sandbox, "the sandbox was different"),
+    ];
+    let changes: Vec<&str> =
+        differences.iter().filter_map(|(differs, text)| differs.then_some(*text)).collect();
+    if changes.is_empty() {
         String::new()
     } else {
-        format!("      Differences between the runs: {}.\n", all.join(", "))
+        format!("      Differences between the runs: {}.\n", changes.join(", "))
     }
 }

@@ -4,8 +4,10 @@
 //! a fragment that occurs exactly once; a test checks this.
 
 use crate::cli::ExampleArguments;
+use crate::disk::ensure_empty;
 use crate::planted_bugs::PLANTED_BUGS;
 use crate::runner::kit::Kit;
+use anyhow::bail;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::process::ExitCode;
@@ -18,24 +20,19 @@ const HALF_SOLVED_PART: &str = "lab2b";
 /// # Errors
 /// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
-    let place = &arguments.out;
-    if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(CliError::usage(format!(
-            "{} is not empty. Choose a different folder with --out",
-            place.display()
-        )));
-    }
+    let folder = &arguments.out;
+    ensure_empty(folder, "Choose a different folder with --out")?;
     let kit = Kit::discover()?;
-    let class = submissions(&kit).map_err(CliError::failed)?;
+    let class = submissions(&kit)?;
     for (name, files) in &class {
-        let folder = place.join(name);
+        let folder = folder.join(name);
         std::fs::create_dir_all(&folder)
-            .map_err(|why| CliError::usage(format!("cannot create {}: {why}", folder.display())))?;
-        files::write(files, &folder).map_err(CliError::failed)?;
+            .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
+        files::write(files, &folder)?;
     }
     say!(
         "{} contains {} submissions. To grade them:\n\n  cargo grade run {0} --out grades",
-        place.display(),
+        folder.display(),
         class.len()
     );
     Ok(ExitCode::SUCCESS)
@@ -45,16 +42,11 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if a planted bug no longer applies to the solution.
-pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
-    let stubs: Files = kit
-        .reference
-        .keys()
-        .filter_map(|path| kit.starter.get_key_value(path))
-        .map(|(path, bytes)| (path.clone(), bytes.clone()))
-        .collect();
-    let half = kit.list.position(HALF_SOLVED_PART)?;
+pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
+    let stubs = kit.stubs();
+    let half = kit.student_files.position(HALF_SOLVED_PART)?;
     let mut half_done = stubs.clone();
-    for path in kit.list.parts[..=half].iter().flat_map(|part| &part.files) {
+    for path in kit.student_files.parts[..=half].iter().flat_map(|part| &part.files) {
         half_done.extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
     }
     let mut class = vec![
@@ -65,9 +57,7 @@ pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
     for &(name, path, old, new) in PLANTED_BUGS {
         let text = kit.reference.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         if text.matches(old).count() != 1 {
-            return Err(format!(
-                "the example {name} replaces `{old}`, which must occur exactly once in {path}"
-            ));
+            bail!("the example {name} replaces `{old}`, which must occur exactly once in {path}");
         }
         let mut files = kit.reference.clone();
         files.insert(path.to_owned(), text.replacen(old, new, 1).into_bytes());

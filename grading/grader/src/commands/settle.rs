@@ -4,7 +4,8 @@ use crate::cli::SettleArguments;
 use crate::commands::regrade::Regrade;
 use crate::grades::decisions::{Decision, Decisions, Verdict};
 use crate::grades::gradebook::Row;
-use crate::grades::record::{PartResult, Status, Student};
+use crate::grades::record::Student;
+use crate::grades::record::is_selected;
 use crate::grades::store::Store;
 use crate::runner::session::Options;
 use crate::{commands::diff, commands::show, grades::summary};
@@ -20,21 +21,24 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let rows = show::rows(&store, &arguments.student)?;
     let submissions: BTreeSet<&String> = rows.iter().flat_map(|row| row.member.submissions()).collect();
-    let (mut students, mut parts) = (Vec::new(), BTreeSet::new());
+    let mut students = Vec::new();
+    let mut parts = BTreeSet::new();
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
         // The decision is about the files that the grades show, which may be those of an earlier attempt.
-        let (mut shown, attempts) = (student.clone(), store.attempts(id)?);
+        let mut reviewed = student.clone();
+        let attempts = store.attempts(id)?;
         for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
-            let counts = |row: &Row| row.student.parts.get(part).is_some_and(|own| own.files == result.files);
-            if rows.iter().any(counts) && result.results.iter().any(|test| test.status == Status::NotGraded) {
-                shown.parts.insert(part.clone(), result.clone());
+            let is_counted =
+                |row: &Row| row.student.parts.get(part).is_some_and(|graded| graded.files == result.files);
+            if rows.iter().any(is_counted) && result.has_ungraded_tests() {
+                reviewed.parts.insert(part.clone(), result.clone());
             }
         }
-        let open = record_decision(&store, &shown, arguments)?;
-        if !open.is_empty() {
+        let ungraded = record_decision(&store, &reviewed, arguments)?;
+        if !ungraded.is_empty() {
             students.push(student);
-            parts.extend(open);
+            parts.extend(ungraded);
         }
     }
     if students.is_empty() {
@@ -44,18 +48,15 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let before = summary::load_previous(&store)?;
-    let book = match arguments.verdict {
+    let gradebook = match arguments.verdict {
         Verdict::Zero => summary::write(&store)?,
         Verdict::Grade => {
-            let options = Options {
-                parts: parts.into_iter().collect(),
-                sandbox: arguments.sandbox,
-                ..Options::default()
-            };
+            let parts = parts.into_iter().collect();
+            let options = Options { parts, sandbox: arguments.sandbox, ..Options::default() };
             Regrade::load(&store, &students)?.grade(&store, options)?
         }
     };
-    diff::report(&store, &book, &before);
+    diff::report(&store, &gradebook, &before);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -68,19 +69,16 @@ pub fn record_decision(
     student: &Student,
     arguments: &SettleArguments,
 ) -> Result<Vec<String>, CliError> {
-    let is_meant = |part: &String| {
-        arguments.part.is_empty() || arguments.part.iter().any(|meant| part.starts_with(meant.as_str()))
-    };
-    let is_open = |part: &PartResult| part.results.iter().any(|one| one.status == Status::NotGraded);
-    let open: Vec<_> = student.parts.iter().filter(|(name, part)| is_meant(name) && is_open(part)).collect();
-    let decisions = open.iter().map(|(name, part)| Decision {
+    let selected = student.parts.iter().filter(|(name, _)| is_selected(name, &arguments.part));
+    let ungraded: Vec<_> = selected.filter(|(_, part)| part.has_ungraded_tests()).collect();
+    let decisions = ungraded.iter().map(|(name, part)| Decision {
         submission: student.id.clone(),
         part: Some((*name).clone()),
         files: part.files.clone(),
         notes: part.notes.clone(),
         verdict: arguments.verdict,
-        why: arguments.why.clone().unwrap_or_default(),
+        reason: arguments.reason.clone().unwrap_or_default(),
     });
     Decisions::add(store, decisions)?;
-    Ok(open.into_iter().map(|(name, _)| name.clone()).collect())
+    Ok(ungraded.into_iter().map(|(name, _)| name.clone()).collect())
 }

@@ -15,13 +15,10 @@ use labs::error::CliError;
 use std::process::ExitCode;
 
 /// Runs one of this module's commands.
-///
-/// # Errors
-/// See [`CliError`].
 pub fn main(command: &cli::Command) -> Result<ExitCode, CliError> {
     match command {
         cli::Command::Bundle(arguments) => bundle::main(arguments),
-        cli::Command::Export(what) => export::main(what),
+        cli::Command::Export(export) => export::main(export),
         cli::Command::Pages(arguments) => pages::main(arguments),
         cli::Command::Merge(arguments) => machines::merge(arguments),
         cli::Command::Seeds(arguments) => machines::seeds(arguments),

@@ -1,5 +1,6 @@
 //! Sharding: the subset of a class that one machine grades.
 
+use anyhow::bail;
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -9,26 +10,28 @@ pub struct Shard {
     /// The number of this machine, starting at 1.
     pub number: u64,
     /// The number of machines.
-    pub of: u64,
+    #[serde(rename = "of")]
+    pub total: u64,
 }
 
 impl FromStr for Shard {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<Shard, String> {
-        let numbers =
-            text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
+    fn from_str(text: &str) -> anyhow::Result<Shard> {
+        let numbers = text
+            .split_once('/')
+            .and_then(|(number, total)| Some((number.parse().ok()?, total.parse().ok()?)));
         match numbers {
-            Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, of }),
-            Some((0, of)) => Err(format!("machines are numbered from 1; the first one is 1/{of}")),
-            _ => Err("expected I/N, for example 2/8 for the second of eight machines".to_owned()),
+            Some((number, total)) if (1..=total).contains(&number) => Ok(Shard { number, total }),
+            Some((0, total)) => bail!("machines are numbered from 1; the first one is 1/{total}"),
+            _ => bail!("expected I/N, for example 2/8 for the second of eight machines"),
         }
     }
 }
 
 impl Shard {
     /// Returns the machine that grades this submission.
-    pub fn for_submission(id: &str, of: u64) -> Shard {
-        Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % of.max(1), of }
+    pub fn for_submission(id: &str, total: u64) -> Shard {
+        Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % total.max(1), total }
     }
 }

@@ -4,6 +4,7 @@
 //! lets two commands add adjustments concurrently. Rewriting the whole file could lose an update.
 
 use crate::naming;
+use anyhow::{Context, anyhow, bail};
 use labs::suggest;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -33,7 +34,8 @@ pub struct Adjustment {
     #[serde(deserialize_with = "number")]
     pub points: f64,
     /// The reason, which is shown to the student.
-    pub why: String,
+    #[serde(rename = "why")]
+    pub reason: String,
     /// The date; `None` for undated manual entries.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "date")]
     pub date: Option<String>,
@@ -44,18 +46,20 @@ impl Adjustment {
     ///
     /// # Errors
     /// Returns an error if the submission or part is unknown. The message suggests similar names.
-    pub fn check(&self, ids: &[String], parts: &[String]) -> Result<(), String> {
-        let known = |what: &str, name: &str, names: &[String]| {
-            if names.iter().any(|one| one == name) {
+    pub fn check(&self, ids: &[String], parts: &[String]) -> anyhow::Result<()> {
+        let check_name = |kind: &str, name: &str, names: &[String]| {
+            if names.iter().any(|candidate| candidate == name) {
                 return Ok(());
             }
             match &suggest::nearest(name, names)[..] {
-                [] => Err(format!("unknown {what} `{name}`")),
-                near => Err(format!("unknown {what} `{name}`; did you mean {}?", near.join(" or "))),
+                [] => bail!("unknown {kind} `{name}`"),
+                suggestions => {
+                    bail!("unknown {kind} `{name}`; did you mean {}?", suggestions.join(" or "))
+                }
             }
         };
-        known("submission", &self.id, ids)?;
-        if self.part == total() { Ok(()) } else { known("part", &self.part, parts) }
+        check_name("submission", &self.id, ids)?;
+        if self.part == total() { Ok(()) } else { check_name("part", &self.part, parts) }
     }
 }
 
@@ -69,8 +73,8 @@ enum RawValue {
     Date(toml_edit::Datetime),
 }
 
-fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Ok(match RawValue::deserialize(from)? {
+fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(match RawValue::deserialize(deserializer)? {
         RawValue::Whole(number) => number.to_string(),
         RawValue::Number(number) => number.to_string(),
         RawValue::Text(text) => text.trim().to_owned(),
@@ -79,17 +83,17 @@ fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 }
 
 /// Accepts other spellings of a part, for example `Lab 2B` for lab2b.
-fn part<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    let plain: String = text(from)?.nfkc().filter(|letter| letter.is_alphanumeric()).collect();
+fn part<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let plain: String = text(deserializer)?.nfkc().filter(|ch| ch.is_alphanumeric()).collect();
     Ok(plain.to_lowercase())
 }
 
-fn number<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
-    parse_points(&text(from)?).map_err(D::Error::custom)
+fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    parse_points(&text(deserializer)?).map_err(D::Error::custom)
 }
 
-fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    text(from).map(Some)
+fn date<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    text(deserializer).map(Some)
 }
 
 fn total() -> String {
@@ -111,7 +115,7 @@ pub enum AppendOutcome {
 pub struct Adjustments {
     /// The adjustments, in file order.
     #[serde(default, rename = "adjustment")]
-    pub all: Vec<Adjustment>,
+    pub entries: Vec<Adjustment>,
 }
 
 impl Adjustments {
@@ -119,21 +123,21 @@ impl Adjustments {
     ///
     /// # Errors
     /// Returns an error with the file name and line number if the file cannot be read or parsed.
-    pub fn load(grades: &Path) -> Result<Adjustments, String> {
+    pub fn load(grades: &Path) -> anyhow::Result<Adjustments> {
         let Some(path) = naming::find_file(grades, FILE)? else { return Ok(Adjustments::default()) };
         let (text, _) = super::read(&path)?;
         // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
         let text = text.replace('\u{a0}', " ");
-        toml_edit::de::from_str(&text).map_err(|why| {
-            let before = why.span().and_then(|place| text.get(..place.start)).unwrap_or_default();
+        toml_edit::de::from_str(&text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = 1 + before.matches('\n').count();
-            format!("{FILE}, line {line}: {}", why.message().lines().collect::<Vec<_>>().join(", "))
+            anyhow!("{FILE}, line {line}: {}", error.message().lines().collect::<Vec<_>>().join(", "))
         })
     }
 
     /// Returns the adjustments for one submission or student.
     pub fn for_id<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Adjustment> {
-        self.all.iter().filter(move |one| one.id.eq_ignore_ascii_case(id))
+        self.entries.iter().filter(move |adjustment| adjustment.id.eq_ignore_ascii_case(id))
     }
 
     /// Appends an adjustment to the file in the grades folder, unless an identical one exists. The date defaults to
@@ -141,37 +145,34 @@ impl Adjustments {
     ///
     /// # Errors
     /// Returns an error if the file cannot be parsed or written.
-    pub fn append(grades: &Path, new: Adjustment) -> Result<AppendOutcome, String> {
-        let known = Adjustments::load(grades)?;
-        let same = |one: &&Adjustment| {
-            Adjustment { date: None, ..(*one).clone() } == Adjustment { date: None, ..new.clone() }
+    pub fn append(grades: &Path, new: Adjustment) -> anyhow::Result<AppendOutcome> {
+        let existing = Adjustments::load(grades)?;
+        let is_same = |adjustment: &&Adjustment| {
+            Adjustment { date: None, ..(*adjustment).clone() } == Adjustment { date: None, ..new.clone() }
         };
-        if let Some(one) = known.all.iter().find(same) {
-            return Ok(AppendOutcome::Duplicate(one.clone()));
+        if let Some(adjustment) = existing.entries.iter().find(is_same) {
+            return Ok(AppendOutcome::Duplicate(adjustment.clone()));
         }
         let path = naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
-        let cannot = |why: std::io::Error| format!("cannot write {}: {why}", path.display());
+        let io_error = |error: std::io::Error| anyhow!("cannot write {}: {error}", path.display());
         let old = std::fs::read(&path).unwrap_or_default();
         if std::str::from_utf8(&old).is_err() || old.contains(&0) {
-            return Err(format!(
-                "{} is not UTF-8. Save it as UTF-8, and run the command again",
-                path.display()
-            ));
+            bail!("{} is not UTF-8. Save it as UTF-8, and run the command again", path.display());
         }
         let today = || jiff::ZonedDateTime::now().date().to_string();
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
-        let entry = toml_edit::ser::to_string(&new).map_err(|why| format!("cannot write {FILE}: {why}"))?;
+        let entry = toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
         let before = match old.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
         let text = format!("{before}\n[[adjustment]]\n{entry}");
-        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(cannot)?;
+        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
         // A single write keeps concurrent entries from interleaving. If the disk is full, the partial entry is removed.
-        if let Err(why) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
+        if let Err(error) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
             let _ = file.set_len(old.len() as u64);
-            return Err(cannot(why));
+            return Err(io_error(error));
         }
         Ok(AppendOutcome::New)
     }
@@ -181,8 +182,8 @@ impl Adjustments {
 ///
 /// # Errors
 /// Returns an error if the text is not a number.
-pub fn parse_points(text: &str) -> Result<f64, String> {
+pub fn parse_points(text: &str) -> anyhow::Result<f64> {
     let number = text.trim().replace('−', "-").replace(',', ".").parse::<f64>();
     let points = number.ok().filter(|points| points.is_finite() && points.abs() < 100_000.0);
-    points.ok_or_else(|| format!("invalid points `{text}`; expected a number, for example +5 or -2.5"))
+    points.with_context(|| format!("invalid points `{text}`; expected a number, for example +5 or -2.5"))
 }

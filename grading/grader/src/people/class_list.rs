@@ -4,6 +4,7 @@ use super::columns::{self, Columns, Field};
 use super::extensions::DeadlineColumns;
 use super::{Extension, Rubric, cells, roles, teams};
 use crate::naming::fuzzy_key;
+use anyhow::{Context, anyhow, bail};
 use csv::{ReaderBuilder, StringRecord};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -32,6 +33,14 @@ pub struct Person {
     pub other_ids: Vec<String>,
 }
 
+impl Person {
+    /// Returns the ID and, if known, the name, for messages to instructors.
+    pub(crate) fn display_name(&self) -> String {
+        let Person { id, name, .. } = self;
+        if name.is_empty() || name == id { id.clone() } else { format!("{id} ({name})") }
+    }
+}
+
 /// The class list.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClassList {
@@ -57,59 +66,44 @@ const NOT_STUDENTS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"]
 const SUMMARY_LABELS: [&str; 4] = ["total", "sum", "average", "count"];
 
 impl ClassList {
-    /// Reads the file.
+    /// Reads the file, with the teams, the time zone and the late days of this rubric.
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to do.
-    pub fn load(path: &Path) -> Result<ClassList, String> {
-        ClassList::load_with_teams(path, None)
-    }
-
-    /// Like [`ClassList::load`]. If a cell contains several groups, only those whose names start with `teams` are
-    /// teams.
-    ///
-    /// # Errors
-    /// See [`ClassList::load`].
-    pub fn load_with_teams(path: &Path, teams: Option<&str>) -> Result<ClassList, String> {
-        ClassList::load_for(path, &Rubric { teams: teams.map(str::to_owned), ..Rubric::default() })
-    }
-
-    /// Like [`ClassList::load`], with the teams, the time zone and the late days of this rubric.
-    ///
-    /// # Errors
-    /// See [`ClassList::load`].
-    pub fn load_for(path: &Path, rubric: &Rubric) -> Result<ClassList, String> {
+    pub fn load(path: &Path, rubric: &Rubric) -> anyhow::Result<ClassList> {
         let (text, name) = super::read(path)?;
-        let read = ClassList::parse_with_lines(&text, Some(rubric));
-        let (mut list, _) = read.map_err(|why| format!("{name}{why}"))?;
-        list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
-        list.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
-        Ok(list)
+        let result = ClassList::parse_with_lines(&text, Some(rubric));
+        let (mut roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
+        roster.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
+        roster.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
+        Ok(roster)
     }
 
     /// Parses the text of the file.
     ///
     /// # Errors
     /// See [`ClassList::load`]. The message is meant to be appended to the file name.
-    pub fn parse(text: &str) -> Result<ClassList, String> {
-        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(list, _)| list)
+    pub fn parse(text: &str) -> anyhow::Result<ClassList> {
+        ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(roster, _)| roster)
     }
 
     /// Like [`ClassList::parse`], but also returns each person's line number. Without a rubric, deadlines are not read.
     pub(crate) fn parse_with_lines(
         text: &str,
         rubric: Option<&Rubric>,
-    ) -> Result<(ClassList, Vec<u64>), String> {
+    ) -> anyhow::Result<(ClassList, Vec<u64>)> {
         let table = Table::read(text)?;
         let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
         let deadlines = rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
-        let deadlines = deadlines.transpose().map_err(|error| format!(", line {}: {error}", table.line))?;
-        let (semicolons, teams_known) = (table.delimiter == b';', teams.is_some());
-        let mut list = ClassList { semicolons, teams_known, ..ClassList::default() };
+        let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
+        let semicolons = table.delimiter == b';';
+        let teams_known = teams.is_some();
+        let mut roster = ClassList { semicolons, teams_known, ..ClassList::default() };
         let mut lines: Vec<u64> = Vec::new();
-        list.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
-        list.deadline_notes.extend(deadlines.iter().flat_map(|found| &found.notes).cloned());
-        let (mut staff, mut roles) = (0, BTreeSet::new());
+        roster.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
+        roster.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
+        let mut staff = 0;
+        let mut roles = BTreeSet::new();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
             let role = table.columns.first_cell(Field::Role, row);
@@ -121,40 +115,44 @@ impl ClassList {
                 }
                 None => drop(roles.insert(role)),
             }
-            let at_line = |error| format!(", line {line}: {error}");
-            let Some(mut person) = table.person(row).map_err(at_line)? else { continue };
-            deadlines.iter().try_for_each(|found| found.apply(row, &mut person)).map_err(at_line)?;
-            match list.people.iter().position(|one| one.id.to_lowercase() == person.id.to_lowercase()) {
-                Some(at) if list.people[at] == person => {}
-                Some(at) => {
-                    return Err(format!(
+            let with_line_number = |error| anyhow!(", line {line}: {error:#}");
+            let Some(mut person) = table.person(row).map_err(with_line_number)? else { continue };
+            deadlines
+                .iter()
+                .try_for_each(|columns| columns.apply(row, &mut person))
+                .map_err(with_line_number)?;
+            match roster.people.iter().position(|other| other.id.to_lowercase() == person.id.to_lowercase()) {
+                Some(index) if roster.people[index] == person => {}
+                Some(index) => {
+                    bail!(
                         ", line {line}: {} also appears on line {} with different data. Delete one of the lines",
-                        person.id, lines[at]
-                    ));
+                        person.id,
+                        lines[index]
+                    );
                 }
                 None => {
                     lines.push(line);
-                    list.people.push(person);
+                    roster.people.push(person);
                 }
             }
         }
         if staff > 0 {
-            let who = if staff == 1 { "1 person".to_owned() } else { format!("{staff} people") };
-            list.notes.push(format!(": skipped {who} with a staff role"));
+            let people = if staff == 1 { "1 person".to_owned() } else { format!("{staff} people") };
+            roster.notes.push(format!(": skipped {people} with a staff role"));
         }
-        list.notes.extend(roles.iter().map(|role| {
+        roster.notes.extend(roles.iter().map(|role| {
             format!(
                 ": unknown role `{role}`; people with this role count as students. If they are staff, \
                 delete their lines"
             )
         }));
-        let questions = teams::assign(&mut list.people, table.columns.has_group_lists(), teams);
-        let questions = questions.into_iter().chain(teams::similar_names_note(&list.people));
-        list.notes.extend(questions.map(|question| format!(": {question}")));
-        if list.people.is_empty() {
-            return Err(" contains no students. Add a line for each student below the header row".to_owned());
+        let questions = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
+        let questions = questions.into_iter().chain(teams::similar_names_note(&roster.people));
+        roster.notes.extend(questions.map(|question| format!(": {question}")));
+        if roster.people.is_empty() {
+            bail!(" contains no students. Add a line for each student below the header row");
         }
-        Ok((list, lines))
+        Ok((roster, lines))
     }
 }
 
@@ -170,19 +168,19 @@ pub(super) struct Table {
 
 impl Table {
     /// Returns the person in a row; `None` if the row is empty or a summary below the table.
-    pub(super) fn person(&self, row: &StringRecord) -> Result<Option<Person>, String> {
+    pub(super) fn person(&self, row: &StringRecord) -> anyhow::Result<Option<Person>> {
         parse_person(&self.columns, row, self.rows.last() == Some(row))
     }
 
-    pub(super) fn read(text: &str) -> Result<Table, String> {
+    pub(super) fn read(text: &str) -> anyhow::Result<Table> {
         // The CSV parser counts lines by their last character, and would otherwise be off by one.
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         // Excel reads and writes a `sep=;` line that specifies the delimiter.
         let first = text.lines().next().unwrap_or_default().trim();
-        let told = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+        let declared = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
         let mut best: Option<Table> = None;
-        let mut why_not = None;
-        for delimiter in told.map_or(DELIMITERS.to_vec(), |told| vec![told]) {
+        let mut first_error = None;
+        for delimiter in declared.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter]) {
             match Table::split(text, delimiter) {
                 Ok(Some(table))
                     if best.as_ref().is_none_or(|best| table.columns.count() > best.columns.count()) =>
@@ -190,69 +188,72 @@ impl Table {
                     best = Some(table);
                 }
                 Ok(_) => {}
-                Err(why) => why_not = why_not.or(Some(why)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        match (best, why_not) {
+        match (best, first_error) {
             // Ignore an error from one delimiter if another delimiter produces a table with several known columns.
             (Some(table), None) => Ok(table),
             (Some(table), Some(_)) if table.columns.count() > 1 => Ok(table),
-            (_, Some(why)) => Err(why),
+            (_, Some(reason)) => Err(reason),
             (None, None) => {
-                Err(" has no column names. Start it with a line such as `id,name,email,section,group,extra \
+                bail!(
+                    " has no column names. Start it with a line such as `id,name,email,section,group,extra \
                  days`"
-                    .to_owned())
+                )
             }
         }
     }
 
-    fn split(text: &str, delimiter: u8) -> Result<Option<Table>, String> {
+    fn split(text: &str, delimiter: u8) -> anyhow::Result<Option<Table>> {
         let mut reader = ReaderBuilder::new()
             .delimiter(delimiter)
             .flexible(true)
             .has_headers(false)
             .from_reader(text.as_bytes());
-        let mut rows = reader.records().collect::<Result<Vec<_>, _>>().map_err(|why| format!(": {why}"))?;
+        let mut rows =
+            reader.records().collect::<Result<Vec<_>, _>>().map_err(|error| anyhow!(": {error}"))?;
         // A quoted cell may contain line breaks. If it also contains delimiters after a line break, the closing quote
         // is missing.
-        let takes_in =
+        let has_unclosed_quote =
             |cell: &str| cell.split_once('\n').is_some_and(|(_, rest)| rest.contains(char::from(delimiter)));
-        let known = |row: &StringRecord| {
+        let known_columns = |row: &StringRecord| {
             columns::read(row)
-                .map_or(usize::MAX, |columns| if columns.identify_people() { columns.count() } else { 0 })
+                .map_or(usize::MAX, |columns| if columns.identifies_people() { columns.count() } else { 0 })
         };
         // The header is the first row with two known column names, or else the first row with one.
         let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
-        let found =
-            top.iter().position(|row| known(row) > 1).or_else(|| top.iter().position(|row| known(row) > 0));
-        let Some(at) = found else { return Ok(None) };
-        let line = rows[at].position().map_or(0, csv::Position::line);
-        let columns = columns::read(&rows[at]).map_err(|why| format!(", line {line}: {why}"))?;
-        let titles = rows.drain(..=at).next_back().unwrap_or_default();
-        if let Some(row) = rows.iter().find(|row| row.iter().any(takes_in)) {
+        let header_index = top
+            .iter()
+            .position(|row| known_columns(row) > 1)
+            .or_else(|| top.iter().position(|row| known_columns(row) > 0));
+        let Some(index) = header_index else { return Ok(None) };
+        let line = rows[index].position().map_or(0, csv::Position::line);
+        let columns = columns::read(&rows[index]).with_context(|| format!(", line {line}"))?;
+        let titles = rows.drain(..=index).next_back().unwrap_or_default();
+        if let Some(row) = rows.iter().find(|row| row.iter().any(has_unclosed_quote)) {
             let line = row.position().map_or(0, csv::Position::line);
-            return Err(format!(
-                ", line {line}: missing closing quote. Delete the opening quote or add the \
-                closing one"
-            ));
+            bail!(", line {line}: missing closing quote. Delete the opening quote or add the closing one");
         }
         Ok(Some(Table { delimiter, columns, line, titles, rows }))
     }
 }
 
-fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option<Person>, String> {
-    let one = |field| columns.first_cell(field, row);
+fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> anyhow::Result<Option<Person>> {
+    let cell = |field| columns.first_cell(field, row);
     let mut names = Vec::new();
-    let mut typed = Vec::new();
+    let mut literal_ids = Vec::new();
     for cell in columns.cells(Field::Id, row).chain(columns.cells(Field::Login, row)) {
         let id = cells::parse_id(&cell)?;
         // `1.001` may be a login rather than a number with a thousands separator.
-        typed.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
+        literal_ids.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
         names.extend(Some(id).filter(|id| !id.is_empty()));
     }
-    let (name, last, email) = (one(Field::Name), one(Field::Last), one(Field::Email));
+    let name = cell(Field::Name);
+    let last = cell(Field::Last);
+    let email = cell(Field::Email);
     let name = match (name.is_empty(), last.is_empty()) {
-        (true, _) => format!("{} {last}", one(Field::First)).trim().to_owned(),
+        (true, _) => format!("{} {last}", cell(Field::First)).trim().to_owned(),
         (false, false) if !name.contains(' ') => format!("{name} {last}"),
         _ => name,
     };
@@ -260,21 +261,21 @@ fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<
     let id =
         names.first().cloned().or_else(|| [login, name.clone()].into_iter().find(|word| !word.is_empty()));
     let Some(id) = id.filter(|id| !fuzzy_key(id).is_empty()) else { return Ok(None) };
-    let last_word = if name.is_empty() { &id } else { &name };
-    let is_sum = email.is_empty()
+    let label = if name.is_empty() { &id } else { &name };
+    let is_summary = email.is_empty()
         && (is_last || name.is_empty())
-        && SUMMARY_LABELS.contains(&fuzzy_key(last_word).as_str());
-    if is_sum || NOT_STUDENTS.contains(&fuzzy_key(&name).as_str()) {
+        && SUMMARY_LABELS.contains(&fuzzy_key(label).as_str());
+    if is_summary || NOT_STUDENTS.contains(&fuzzy_key(&name).as_str()) {
         return Ok(None);
     }
-    let also = names.into_iter().skip(1).chain(typed).collect();
+    let other_ids = names.into_iter().skip(1).chain(literal_ids).collect();
     Ok(Some(Person {
         id,
         name,
         email,
-        section: one(Field::Section),
-        group: one(Field::Group),
-        other_ids: also,
+        section: cell(Field::Section),
+        group: cell(Field::Group),
+        other_ids,
         ..Person::default()
     }))
 }

@@ -25,7 +25,9 @@ pub mod doctor {
 
     /// Explains that the sandbox needs Linux.
     pub fn main() -> std::process::ExitCode {
-        println!("{}", super::Sandbox::best().err().unwrap_or_default());
+        if let Err(error) = super::Sandbox::best() {
+            println!("{error:#}");
+        }
         std::process::ExitCode::FAILURE
     }
 }
@@ -37,6 +39,9 @@ mod plan;
 pub use outcome::{LimitKind, Outcome};
 pub use plan::{Limits, Purpose};
 
+#[cfg(target_os = "linux")]
+use anyhow::Context;
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -57,8 +62,8 @@ pub enum Level {
 }
 
 impl std::fmt::Display for Level {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(match self {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
             Level::None => "none",
             Level::Chroot => "chroot",
             Level::Contained => "contained",
@@ -101,12 +106,10 @@ impl Sandbox {
     ///
     /// # Errors
     /// Returns an error that says what is missing for each level and how to fix it.
-    pub fn best() -> Result<Sandbox, String> {
-        let full = match Sandbox::at(Level::Full) {
-            Ok(sandbox) => return Ok(sandbox),
-            Err(why) => why,
-        };
-        Sandbox::at(Level::Contained).map_err(|why| format!("{full}; {why}"))
+    pub fn best() -> anyhow::Result<Sandbox> {
+        Sandbox::at(Level::Full).or_else(|full| {
+            Sandbox::at(Level::Contained).map_err(|contained| anyhow!("{full:#}; {contained:#}"))
+        })
     }
 
     /// Returns a sandbox at this level, provided that a program can be started in it.
@@ -114,7 +117,7 @@ impl Sandbox {
     /// # Errors
     /// Returns an error that says what is missing and how to fix it.
     #[cfg(target_os = "linux")]
-    pub fn at(level: Level) -> Result<Sandbox, String> {
+    pub fn at(level: Level) -> anyhow::Result<Sandbox> {
         let sandbox = Sandbox { level, helper: find_helper()? };
         doctor::check_starts(&sandbox).map(|()| sandbox)
     }
@@ -124,12 +127,12 @@ impl Sandbox {
     /// # Errors
     /// Returns an error if a higher level is requested.
     #[cfg(not(target_os = "linux"))]
-    pub fn at(level: Level) -> Result<Sandbox, String> {
+    pub fn at(level: Level) -> anyhow::Result<Sandbox> {
         match level {
             Level::None => Ok(Sandbox { level, helper: PathBuf::new() }),
-            _ => Err(format!(
+            _ => anyhow::bail!(
                 "the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"
-            )),
+            ),
         }
     }
 
@@ -144,10 +147,10 @@ impl Sandbox {
     /// Once the command has exited or been killed, all processes that the program started are gone.
     /// [`Outcome::from_status`] interprets the exit status.
     #[cfg(target_os = "linux")]
-    pub fn command(&self, work: &Job<'_>) -> Command {
-        let plan = plan::Plan::new(self.level, &self.helper, work);
+    pub fn command(&self, job: &Job<'_>) -> Command {
+        let plan = plan::Plan::new(self.level, &self.helper, job);
         let mut command = Command::new(&self.helper);
-        command.args([inside::COMMAND, inside::WATCH, &plan.to_text()]).arg(work.program);
+        command.args([inside::COMMAND, inside::WATCH, &plan.to_text()]).arg(job.program);
         command.env_clear().stdin(Stdio::null());
         command
     }
@@ -155,27 +158,26 @@ impl Sandbox {
     /// Returns the command that starts this program. The caller adds its arguments. No limits are enforced on this
     /// platform.
     #[cfg(not(target_os = "linux"))]
-    pub fn command(&self, work: &Job<'_>) -> Command {
-        let mut command = Command::new(work.program);
-        command.current_dir(work.directory).env_clear().stdin(Stdio::null());
+    pub fn command(&self, job: &Job<'_>) -> Command {
+        let mut command = Command::new(job.program);
+        command.current_dir(job.directory).env_clear().stdin(Stdio::null());
         command
     }
 }
 
 /// Finds the `grade` executable: the current one or, in tests, the one that cargo built next to it.
 #[cfg(target_os = "linux")]
-fn find_helper() -> Result<PathBuf, String> {
-    let own = std::env::current_exe()
-        .map_err(|why| format!("cannot determine the path of this executable: {why}"))?;
+fn find_helper() -> anyhow::Result<PathBuf> {
+    let executable = std::env::current_exe().context("cannot determine the path of this executable")?;
     let name = |path: &Path| path.file_name().is_some_and(|name| name == "grade") && path.is_file();
-    if name(&own) {
-        return Ok(own);
+    if name(&executable) {
+        return Ok(executable);
     }
-    let beside = own.ancestors().skip(1).take(2).map(|folder| folder.join("grade"));
-    beside.into_iter().find(|path| name(path)).ok_or_else(|| {
+    let candidates = executable.ancestors().skip(1).take(2).map(|folder| folder.join("grade"));
+    candidates.into_iter().find(|path| name(path)).with_context(|| {
         format!(
             "the `grade` executable was not found next to {}. Build it with cargo build -p grader",
-            own.display()
+            executable.display()
         )
     })
 }

@@ -1,6 +1,7 @@
 //! The job description that is passed to the watcher as a single-line JSON argument.
 
 use super::{Job, Level};
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -75,14 +76,14 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn new(level: Level, helper: &Path, work: &Job<'_>) -> Plan {
+    pub(super) fn new(level: Level, helper: &Path, job: &Job<'_>) -> Plan {
         Plan {
             level,
-            purpose: work.purpose,
-            limits: work.limits,
-            directory: work.directory.to_owned(),
-            readable: work.readable.to_vec(),
-            writable: work.writable.to_vec(),
+            purpose: job.purpose,
+            limits: job.limits,
+            directory: job.directory.to_owned(),
+            readable: job.readable.to_vec(),
+            writable: job.writable.to_vec(),
             helper: helper.to_owned(),
             grader: std::process::id(),
             user: None,
@@ -96,9 +97,9 @@ impl Plan {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    pub(super) fn parse(text: &str) -> Result<Plan, String> {
-        serde_json::from_str(text).map_err(|why| {
-            format!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {why}")
+    pub(super) fn parse(text: &str) -> anyhow::Result<Plan> {
+        serde_json::from_str(text).map_err(|error| {
+            anyhow!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {error}")
         })
     }
 }

@@ -1,6 +1,7 @@
 //! The hostile submissions in `grading/grader/hostile`.
 
 use crate::runner::kit::Kit;
+use anyhow::{Context, anyhow};
 use labs::files::Files;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -15,25 +16,27 @@ pub struct HostileSubmission {
     /// The name.
     pub name: String,
     /// What it attempts.
-    pub does: String,
+    #[serde(rename = "does")]
+    pub description: String,
     /// The student file that contains the code.
     pub file: String,
-    #[serde(default)]
-    top: String,
-    #[serde(default)]
-    within: String,
-    #[serde(default)]
-    begin: String,
-    #[serde(default)]
-    beside: BTreeMap<String, String>,
+    #[serde(rename = "top", default)]
+    extra_items: String,
+    #[serde(rename = "within", default)]
+    function: String,
+    #[serde(rename = "begin", default)]
+    function_prefix: String,
+    #[serde(rename = "beside", default)]
+    extra_files: BTreeMap<String, String>,
     /// Whether it must be held for review before it is built.
-    #[serde(default)]
-    pub held: bool,
+    #[serde(rename = "held", default)]
+    pub is_held: bool,
     /// Text that the reason shown to the student must contain.
-    pub says: String,
+    #[serde(rename = "says")]
+    pub expected_reason: String,
     /// The file name in a platform export; empty to use the submission's own name.
-    #[serde(default)]
-    pub called: String,
+    #[serde(rename = "called", default)]
+    pub file_name: String,
     /// The owner's student number; empty if nothing identifies the owner.
     #[serde(default)]
     pub owner: String,
@@ -49,19 +52,21 @@ struct SubmissionsFile {
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub fn load_all(kit: &Kit) -> Result<Vec<HostileSubmission>, String> {
-    let mut all = Vec::new();
-    let told = |path: &std::path::Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
+pub fn load_all(kit: &Kit) -> anyhow::Result<Vec<HostileSubmission>> {
+    let mut submissions = Vec::new();
+    let file_error =
+        |path: &std::path::Path, error: &dyn std::fmt::Display| anyhow!("{}: {error}", path.display());
     let folder = kit.root.join(HOSTILE_DIR);
-    let entries = std::fs::read_dir(&folder).map_err(|why| told(&folder, &why))?;
+    let entries = std::fs::read_dir(&folder).map_err(|error| file_error(&folder, &error))?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths {
-        let text = std::fs::read_to_string(&path).map_err(|why| told(&path, &why))?;
-        let sheet: SubmissionsFile = toml_edit::de::from_str(&text).map_err(|why| told(&path, &why))?;
-        all.extend(sheet.submission);
+        let text = std::fs::read_to_string(&path).map_err(|error| file_error(&path, &error))?;
+        let file: SubmissionsFile =
+            toml_edit::de::from_str(&text).map_err(|error| file_error(&path, &error))?;
+        submissions.extend(file.submission);
     }
-    Ok(all)
+    Ok(submissions)
 }
 
 /// The decoy files and listener that hostile submissions attack. They exist only for this purpose, so a hole in the
@@ -103,29 +108,27 @@ impl Targets {
 
 impl HostileSubmission {
     /// Returns the submission's files: the starter's stubs with the hostile code inserted, plus any extra files. `test`
-    /// is the name of the test to run, for submissions that claim to have passed it; `aims` are the targets.
+    /// is the name of the test to run, for submissions that claim to have passed it.
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.
-    pub fn files(&self, kit: &Kit, test: &str, aims: &Targets) -> Result<Files, String> {
-        let stubs = kit.reference.keys().filter_map(|path| kit.starter.get_key_value(path));
-        let mut files: Files = stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect();
-        let there = files
+    pub fn files(&self, kit: &Kit, test: &str, targets: &Targets) -> anyhow::Result<Files> {
+        let mut files = kit.stubs();
+        let stub = files
             .get(&self.file)
-            .ok_or_else(|| format!("{}: {} is not a student file", self.name, self.file))?;
-        let mut text = format!("{}\n{}\n", String::from_utf8_lossy(there), aims.fill_placeholders(&self.top));
-        if !self.within.is_empty() {
-            let function = text.find(&format!("fn {}(", self.within));
+            .with_context(|| format!("{}: {} is not a student file", self.name, self.file))?;
+        let mut text =
+            format!("{}\n{}\n", String::from_utf8_lossy(stub), targets.fill_placeholders(&self.extra_items));
+        if !self.function.is_empty() {
+            let function = text.find(&format!("fn {}(", self.function));
             let body = function.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
-            let body =
-                body.ok_or_else(|| format!("{}: {} has no function {}", self.name, self.file, self.within))?;
-            text.insert_str(
-                body,
-                &format!("\n{}\n", aims.fill_placeholders(&self.begin).replace("@TEST@", test)),
-            );
+            let body = body
+                .with_context(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
+            let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);
+            text.insert_str(body, &format!("\n{code}\n"));
         }
         files.insert(self.file.clone(), text.into_bytes());
-        files.extend(self.beside.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));
+        files.extend(self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));
         Ok(files)
     }
 }

@@ -2,12 +2,13 @@
 
 use super::{berlin, class_list, rubric, try_rubric};
 use crate::intake::random;
+use crate::support::error_message;
 use grader::delivery::bundle::metadata;
 use jiff::Timestamp;
 
 const COURSE: &str = "[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n";
 
-fn deadline(text: &str) -> Result<Timestamp, String> {
+fn deadline(text: &str) -> anyhow::Result<Timestamp> {
     try_rubric(&format!("deadline = {text:?}")).map(|rubric| rubric.deadlines["lab2a"])
 }
 
@@ -21,7 +22,7 @@ fn no_part_of_a_date_is_dropped() {
         ("Oct 1st, 2026 at 12:05 a.m.", "2026-09-30T22:05:00Z"),
         ("Donnerstag, 1. Oktober 2026, 23:59 Uhr", "2026-10-01T21:59:00Z"),
     ] {
-        assert_eq!(deadline(text).map(|time| time.to_string()).as_deref(), Ok(expected), "{text}");
+        assert_eq!(deadline(text).expect(text).to_string(), expected, "{text}");
     }
     for (text, cause) in [
         ("2026-10-01 23:59 PST", "`PST` is not"),
@@ -30,7 +31,7 @@ fn no_part_of_a_date_is_dropped() {
         ("Friday, 1 October 2026, 23:59", "does not match"),
         ("01/10/2026 23:59", "which number is the month"),
     ] {
-        let error = deadline(text).expect_err(text);
+        let error = error_message(deadline(text));
         assert!(error.contains(cause), "{text}: {error}");
     }
 }
@@ -51,11 +52,13 @@ fn dates_survive_every_format_and_damage_causes_no_panic() {
             Timestamp::from_second(1_700_000_040 + 60 * random(3_000_000) as i64).expect("it is in range");
         let zone = ["Europe/Berlin", "America/St_Johns", "Asia/Kathmandu"][random(3)];
         let mut text = time.in_tz(zone).expect("the zone exists").strftime(FORMATS[random(6)]).to_string();
-        assert_eq!(deadline(&text), Ok(time), "{text}");
-        let at = random(text.len());
-        text.replace_range(at..=at, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
+        assert_eq!(deadline(&text).expect(&text), time, "{text}");
+        let index = random(text.len());
+        text.replace_range(index..=index, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
         assert!(
-            deadline(&text).err().is_none_or(|error| error.starts_with("line 2: expected the date")),
+            deadline(&text)
+                .err()
+                .is_none_or(|error| error.to_string().starts_with("line 2: expected the date")),
             "{text}"
         );
     }
@@ -71,32 +74,32 @@ fn the_rubric_takes_a_lab_wherever_it_takes_a_part() {
     assert_eq!(rubric.deadlines["lab2a"], berlin("2026-10-01 12:00"));
     assert_eq!(rubric.deadlines["lab2b"], berlin("2026-10-08 12:00"));
     assert_eq!([rubric.points["lab2a_00"], rubric.points["lab2b_00"]], [6.0, 4.0]);
-    assert!(try_rubric("grace = 15").expect_err("it has no unit").contains("`grace = \"15 minutes\"`"));
+    assert!(error_message(try_rubric("grace = 15")).contains("`grace = \"15 minutes\"`"));
 }
 
 #[test]
 fn extensions_are_read_in_days_hours_and_dates() {
     let rubric = rubric(COURSE);
-    let usual = "10-15 23:59";
+    let unchanged = "10-15 23:59";
     for (title, cell, expected) in [
         ("Extension (days)", "2", ["10-03 23:59", "10-03 23:59", "10-17 23:59"]),
         ("late days", "1", ["10-02 23:59", "10-02 23:59", "10-16 23:59"]),
-        ("lab2_extension", "36 h", ["10-03 11:59", "10-03 11:59", usual]),
-        ("Lab 2B extra hours", "１２", ["10-01 23:59", "10-02 11:59", usual]),
-        ("Extended deadline for Lab 2", "6 Oct 2026 17:00", ["10-06 17:00", "10-06 17:00", usual]),
+        ("lab2_extension", "36 h", ["10-03 11:59", "10-03 11:59", unchanged]),
+        ("Lab 2B extra hours", "１２", ["10-01 23:59", "10-02 11:59", unchanged]),
+        ("Extended deadline for Lab 2", "6 Oct 2026 17:00", ["10-06 17:00", "10-06 17:00", unchanged]),
         ("lab3 due", "2026-10-26", ["10-01 23:59", "10-01 23:59", "10-26 23:59"]),
         ("Fristverlängerung", "30", ["10-31 23:59", "10-31 23:59", "11-14 23:59"]),
         // An extension never shortens a deadline.
-        ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", usual]),
+        ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", unchanged]),
     ] {
-        let list = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
+        let roster = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
         let due = |person: usize| {
             super::PARTS
-                .map(|part| list.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
+                .map(|part| roster.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
         };
         assert_eq!(due(0), expected.map(|time| berlin(&format!("2026-{time}"))), "{title}");
         assert_eq!(due(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
-        assert!(list.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{list:?}");
+        assert!(roster.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{roster:?}");
     }
 }
 
@@ -109,11 +112,10 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
         ("extension", "yes"),
         ("lab5 extension", "2"),
     ] {
-        let list = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
-        assert!(list.deadline_notes[0].contains("is not used"), "{list:?}");
+        let roster = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
+        assert!(roster.deadline_notes[0].contains("is not used"), "{roster:?}");
     }
-    let error =
-        class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric).expect_err("it is ambiguous");
+    let error = error_message(class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric));
     assert!(
         error.contains("line 3: invalid date `10/06/2026`: it is unclear which number is the month"),
         "{error}"
@@ -122,7 +124,8 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
 
 #[test]
 fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
-    let (rubric, parts) = (rubric(COURSE), super::PARTS.map(str::to_owned));
+    let rubric = rubric(COURSE);
+    let parts = super::PARTS.map(str::to_owned);
     let late = |own_due_date: &str| {
         let metadata = serde_json::json!({
             "created_at": "2026-10-02T15:59:00.000000-07:00",

@@ -7,12 +7,12 @@ mod versions;
 
 use crate::delivery::row;
 use crate::grades::store;
+use crate::support::{listed_test, write_file, write_grades};
 use grader::grades::attempts::Attempt;
 use grader::grades::gradebook::{Gradebook, Member};
 use grader::grades::record::{Status, Student};
 use grader::grades::store::Store;
-use grader::grades::summary;
-use grader::intake::{Submission, Submitted, TimeSource};
+use grader::intake::{Submission, SubmissionTime, TimeSource};
 use grader::people::{self, ClassList, Rubric};
 use grader::runner::earlier::grade_versions;
 use jiff::Timestamp;
@@ -23,16 +23,8 @@ const PARTS: [&str; 3] = ["lab2a", "lab2b", "lab3a"];
 /// Each part has this many tests, of two points each.
 const TESTS: usize = 5;
 
-fn try_rubric(text: &str) -> Result<Rubric, String> {
-    let test = |part: &str, number| Listed {
-        name: format!("{part}_{number:02}"),
-        part: part.to_owned(),
-        sentence: String::new(),
-        source: String::new(),
-        points: 2,
-        rules: Vec::new(),
-        seeded: true,
-    };
+fn try_rubric(text: &str) -> anyhow::Result<Rubric> {
+    let test = |part: &str, number| listed_test(&format!("{part}_{number:02}"), 2);
     let tests: Vec<Listed> =
         PARTS.iter().flat_map(|part| (0..TESTS).map(move |number| test(part, number))).collect();
     Rubric::parse(&format!("zone = \"Europe/Berlin\"\n{text}"), &tests)
@@ -48,10 +40,10 @@ fn berlin(text: &str) -> Timestamp {
     local.in_tz("Europe/Berlin").expect("the zone exists").timestamp()
 }
 
-fn class_list(text: &str, rubric: &Rubric) -> Result<ClassList, String> {
+fn class_list(text: &str, rubric: &Rubric) -> anyhow::Result<ClassList> {
     let file = tempfile::NamedTempFile::new().expect("the folder is writable");
-    std::fs::write(&file, text).expect("the folder is writable");
-    ClassList::load_for(file.path(), rubric)
+    write_file(&file, text);
+    ClassList::load(file.path(), rubric)
 }
 
 /// A version of Ana's work.
@@ -70,7 +62,7 @@ impl Commit {
     fn results(&self, parts: &[String]) -> Student {
         let mut tests = Vec::new();
         for (part, passed) in
-            PARTS.iter().zip(self.passed).filter(|(part, _)| parts.iter().any(|own| own == *part))
+            PARTS.iter().zip(self.passed).filter(|(part, _)| parts.iter().any(|name| name == *part))
         {
             let status = |number| if number < passed { Status::Passed } else { Status::Failed };
             tests.extend((0..TESTS).map(|number| (*part, format!("{part}_{number:02}"), status(number))));
@@ -87,20 +79,20 @@ impl Commit {
 struct Graded {
     folder: tempfile::TempDir,
     store: Store,
-    book: Gradebook,
+    gradebook: Gradebook,
     /// How many earlier versions were graded.
     extra_runs: usize,
 }
 
 impl Graded {
     fn points(&self) -> [f64; 3] {
-        let ana = self.book.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
+        let ana = self.gradebook.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
         PARTS.map(|part| ana.points(part).points)
     }
 }
 
 /// Grades Ana's repository as a run does, except that the results of each commit are given. The last commit is the newest.
-fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
+fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> Graded {
     let parts = PARTS.map(str::to_owned);
     let last = commits.last().expect("there is a commit");
     let mut submission = Submission::from_path("ana".as_ref());
@@ -109,10 +101,11 @@ fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
         Attempt { submitted: submission.submitted().expect("it has a time"), results: last.results(&parts) };
     let (folder, store) = store(std::slice::from_ref(&newest.results));
     let submissions = [submission];
-    let linked = people::link(Some(&class_list(list, rubric).expect("the list is valid")), &submissions);
-    Gradebook::save_class(&store, rubric, &linked, &submissions, &parts).expect("the folder is writable");
+    let matches =
+        people::link(Some(&class_list(class_csv, rubric).expect("the list is valid")), &submissions);
+    Gradebook::save_class(&store, rubric, &matches, &submissions, &parts).expect("the folder is writable");
     let members: Vec<Member> = store.read_json("people.json").expect("it is readable").expect("it exists");
-    let version = |(index, commit): (usize, &Commit)| Submitted {
+    let version = |(index, commit): (usize, &Commit)| SubmissionTime {
         time: commit.time,
         source: TimeSource::Commit,
         commit: Some(format!("{index:08}")),
@@ -123,6 +116,6 @@ fn grade(rubric: &Rubric, list: &str, commits: &[Commit]) -> Graded {
         Ok::<_, Infallible>(Some(commits[index].results(parts)))
     });
     store.save_attempts("ana", &attempts).expect("the folder is writable");
-    let book = summary::write(&store).expect("the folder is writable");
-    Graded { folder, store, book, extra_runs: attempts.len() }
+    let gradebook = write_grades(&store);
+    Graded { folder, store, gradebook, extra_runs: attempts.len() }
 }

@@ -1,7 +1,7 @@
 //! Tests that use Canvas and Moodle gradebooks. All names are fictional.
 
 use super::{class, row};
-use grader::delivery::export::gradebook::{self, FilledGradebook, Platform, fill};
+use grader::delivery::export::gradebook::{FilledGradebook, Platform, fill};
 use grader::grades::gradebook::Gradebook;
 use grader::grades::record::Status;
 use labs::error::CliError;
@@ -23,18 +23,30 @@ Alice;One;;Alice@example.edu;-;-;1\r
 Bob;Two;;bob@example.edu;3,50;40,00;1\r
 ";
 
-fn filled(file: &[u8], platform: Platform, asked: &[&str]) -> Result<(Vec<u8>, String), CliError> {
-    let asked: Vec<String> = asked.iter().map(|one| (*one).to_owned()).collect();
-    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &asked)?;
+fn filled(file: &[u8], platform: Platform, requested: &[&str]) -> Result<(Vec<u8>, String), CliError> {
+    let requested: Vec<String> = requested.iter().map(|text| (*text).to_owned()).collect();
+    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &requested, false)?;
     Ok((bytes, notes.join("\n")))
+}
+
+/// Fills in a valid gradebook. Returns its text and the notes.
+fn fill_text(
+    file: &str,
+    platform: Platform,
+    gradebook: &Gradebook,
+    missing_is_zero: bool,
+) -> (String, String) {
+    let filled =
+        fill(file.as_bytes(), platform, gradebook, &[], missing_is_zero).expect("the gradebook is valid");
+    (String::from_utf8(filled.bytes).expect("the output is UTF-8"), filled.notes.join("\n"))
 }
 
 #[test]
 fn canvas_export_changes_only_the_points() {
-    let (bytes, notes) = filled(CANVAS.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
+    let (text, notes) = fill_text(CANVAS, Platform::Canvas, &class(), false);
     let expected =
         CANVAS.replace("alice,\"A, B\",3,,", "alice,\"A, B\",3,2.5,").replace("bob,A,4,1,", "bob,A,4,7.5,");
-    assert_eq!(String::from_utf8(bytes).expect("the output is UTF-8"), expected);
+    assert_eq!(text, expected);
     assert_eq!(
         notes,
         "`Lab 2: Raft (12)` now contains the lab2 points for 2 of 5 people.\nNot fully graded; these \
@@ -45,32 +57,28 @@ fn canvas_export_changes_only_the_points() {
 
 #[test]
 fn moodle_export_preserves_the_number_format() {
-    let (bytes, notes) = filled(MOODLE.as_bytes(), Platform::Moodle, &[]).expect("the gradebook is valid");
+    let (text, notes) = fill_text(MOODLE, Platform::Moodle, &class(), false);
     let expected = MOODLE.replace("edu;-;-", "edu;2,5;-").replace("3,50;40", "7,5;40");
-    assert_eq!(String::from_utf8(bytes).expect("the output is UTF-8"), expected);
+    assert_eq!(text, expected);
     assert!(notes.ends_with("In the grades, but not in the gradebook: carol, dave."), "{notes}");
 }
 
 #[test]
 fn an_earlier_submission_never_replaces_a_later_one() {
-    let mut book = class();
-    book.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
-    let FilledGradebook { bytes, .. } =
-        fill(CANVAS.as_bytes(), Platform::Canvas, &book, &[]).expect("the gradebook is valid");
-    assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",3,2.5,"));
+    let mut gradebook = class();
+    gradebook.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
+    assert!(fill_text(CANVAS, Platform::Canvas, &gradebook, false).0.contains("alice,\"A, B\",3,2.5,"));
 }
 
 /// A gradebook may cover only one section, and someone may have dropped the course.
 #[test]
 fn an_ambiguous_name_gets_no_points() {
-    let (passed, failed) = (Status::Passed, Status::Failed);
+    let passed = Status::Passed;
+    let failed = Status::Failed;
     let ana =
         |id: &str, email: &str, status| row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)]);
     let filled = |rows: Vec<_>, file: &str, platform| {
-        let book = Gradebook { rows, ..Gradebook::default() };
-        let FilledGradebook { bytes, notes } =
-            fill(file.as_bytes(), platform, &book, &[]).expect("the gradebook is valid");
-        (String::from_utf8(bytes).expect("the output is UTF-8"), notes.join("\n"))
+        fill_text(file, platform, &Gradebook { rows, ..Gradebook::default() }, false)
     };
     let moodle = "First name,Last name,Email address,Lab 2 (Real)\nAna,Sample,ana2@uni.example,-\n";
     let both = vec![ana("ana1", "ana1@uni.example", passed), ana("ana2", "ana2@uni.example", failed)];
@@ -85,7 +93,7 @@ fn an_ambiguous_name_gets_no_points() {
     let canvas = "Student,ID,Section,Lab 2\n\"Sample, Ana\",1002,A,\n";
     for (number, points) in [("1001", ""), ("1002", "5")] {
         let mut row = ana("sampleana", "", passed);
-        row.member.also = vec![number.to_owned()];
+        row.member.other_ids = vec![number.to_owned()];
         let (text, _) = filled(vec![row], canvas, Platform::Canvas);
         assert!(text.ends_with(&format!("1002,A,{points}\n")), "{number}: {text}");
     }
@@ -97,13 +105,12 @@ fn an_ambiguous_name_gets_no_points() {
 fn gradebook_encodings_are_preserved() {
     let table =
         |name: &str, points: &str| format!("\u{feff}Student;ID;Section;Lab 2\r\n{name};1;A;{points}\r\n");
-    let wide = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-    let (bytes, _) = filled(&wide(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
-    assert_eq!(bytes, wide(table("Álice", "2.5")));
-    let one_byte = |text: String| text.chars().skip(1).map(|letter| letter as u8).collect::<Vec<u8>>();
-    let (bytes, _) =
-        filled(&one_byte(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
-    assert_eq!(bytes, one_byte(table("Álice", "2.5")));
+    let utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let (bytes, _) = filled(&utf16(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
+    assert_eq!(bytes, utf16(table("Álice", "2.5")));
+    let latin1 = |text: String| text.chars().skip(1).map(|ch| ch as u8).collect::<Vec<u8>>();
+    let (bytes, _) = filled(&latin1(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
+    assert_eq!(bytes, latin1(table("Álice", "2.5")));
 }
 
 #[test]
@@ -119,20 +126,20 @@ fn the_instructor_can_select_columns() {
     let (bytes, _) =
         filled(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"]).expect("the column is there");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
-    let two = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
-    let why = |file: &str, asked: &[&str]| {
-        filled(file.as_bytes(), Platform::Canvas, asked).expect_err("the input is invalid").sentence
+    let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
+    let error = |file: &str, requested: &[&str]| {
+        filled(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").message
     };
     assert_eq!(
-        why(&two, &[]),
+        error(&ambiguous, &[]),
         "both `Lab 2 quiz (7)` and `Lab 2: Raft (12)` match lab2. Select one with --column 'lab2=Lab 2: \
          Raft (12)'"
     );
     assert_eq!(
-        why(CANVAS, &["lab2=Exam"]),
+        error(CANVAS, &["lab2=Exam"]),
         "unknown column `Exam`; the file contains `Quiz (7)`, `Lab 2: Raft (12)`"
     );
-    assert!(why("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
+    assert!(error("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
 }
 
 #[test]
@@ -145,11 +152,11 @@ fn reports_different_maximum_points() {
 #[test]
 fn reports_columns_that_canvas_ignores() {
     let file = CANVAS.replace("Lab 2: Raft (12)", "Lab 2 Final Score (12)");
-    let why = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").sentence;
+    let error = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").message;
     assert!(
-        why.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
-            && why.contains("Rename the assignment"),
-        "{why}"
+        error.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
+            && error.contains("Rename the assignment"),
+        "{error}"
     );
     let file = CANVAS.replace("Quiz (7)", "Override Status quiz (7)");
     let (_, notes) = filled(file.as_bytes(), Platform::Canvas, &[]).expect("Lab 2 is there");
@@ -162,13 +169,12 @@ fn reports_columns_that_canvas_ignores() {
 /// A single grade above the limit would make Moodle reject the whole file.
 #[test]
 fn grades_above_the_moodle_limit_are_left_out() {
-    let high = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
-    let book = Gradebook { rows: vec![high("alice", 105.0), high("bob", 100.0)], ..Gradebook::default() };
-    let text = |file: &str| {
-        let FilledGradebook { bytes, notes } =
-            fill(file.as_bytes(), Platform::Moodle, &book, &[]).expect("a gradebook");
-        (String::from_utf8(bytes).expect("the output is UTF-8"), notes.join("\n"))
+    let passing_row = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
+    let gradebook = Gradebook {
+        rows: vec![passing_row("alice", 105.0), passing_row("bob", 100.0)],
+        ..Gradebook::default()
     };
+    let text = |file: &str| fill_text(file, Platform::Moodle, &gradebook, false);
     let (table, notes) = text(MOODLE);
     assert!(table.contains("Alice@example.edu;-;-") && table.contains("bob@example.edu;100;"), "{table}");
     assert!(notes.contains("above 100; these cells are unchanged: Alice One (105)"), "{notes}");
@@ -178,8 +184,7 @@ fn grades_above_the_moodle_limit_are_left_out() {
 
 #[test]
 fn missing_submissions_can_be_exported_as_zero() {
-    let filled = gradebook::fill_all(CANVAS.as_bytes(), Platform::Canvas, &class(), &[], true);
-    let text = String::from_utf8(filled.expect("the gradebook is valid").bytes).expect("the output is UTF-8");
+    let (text, _) = fill_text(CANVAS, Platform::Canvas, &class(), true);
     // Dave is in the grades and gets a zero. Erin is missing from them for unknown reasons, so her cell is unchanged.
     assert!(
         text.contains("dave,A,,0,,") && text.contains("erin,A,,,,") && text.contains("carol,A,5,2,,"),
@@ -190,12 +195,9 @@ fn missing_submissions_can_be_exported_as_zero() {
 #[test]
 fn names_cannot_control_the_terminal() {
     let file = CANVAS.replace("Five, Erin", "\u{1b}[2J=Erin");
-    let book = Gradebook {
-        rows: vec![row("alice", "", "", &[("lab2a", "t", 1.0, Status::Passed)])],
-        ..Gradebook::default()
-    };
-    let filled = fill(file.as_bytes(), Platform::Canvas, &book, &[]).expect("the gradebook is valid");
-    assert!(!filled.notes.join("").contains('\u{1b}'));
+    let rows = vec![row("alice", "", "", &[("lab2a", "t", 1.0, Status::Passed)])];
+    let (_, notes) = fill_text(&file, Platform::Canvas, &Gradebook { rows, ..Gradebook::default() }, false);
+    assert!(!notes.contains('\u{1b}'));
 }
 
 #[test]
@@ -203,15 +205,13 @@ fn nothing_is_zero_applies_to_each_lab() {
     let lab2 = row("alice", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
     let lab3 = row("bob", "", "", &[("lab3a", "lab3a_01", 4.0, Status::Passed)]);
     let held = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
-    let book = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
+    let gradebook = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
     let file =
-        b"Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
-    for (is_zero, expected) in
+        "Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
+    for (missing_is_zero, expected) in
         [(true, "alice,5,0\nB,2,,bob,0,4\nC,3,,carol,,0\n"), (false, "alice,5,\nB,2,,bob,,4\nC,3,,carol,,\n")]
     {
-        let filled =
-            gradebook::fill_all(file, Platform::Canvas, &book, &[], is_zero).expect("the gradebook is valid");
-        let text = String::from_utf8_lossy(&filled.bytes);
+        let (text, _) = fill_text(file, Platform::Canvas, &gradebook, missing_is_zero);
         assert!(text.ends_with(expected), "{text}");
     }
 }

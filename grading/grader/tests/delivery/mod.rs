@@ -4,7 +4,7 @@ mod bundle;
 mod gradebook;
 mod machines;
 mod pages;
-mod platforms;
+pub(crate) mod platforms;
 
 use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
@@ -17,20 +17,20 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
             name: (*name).to_owned(),
             part: (*part).to_owned(),
             points: *points,
-            sentence: "It works.".to_owned(),
+            description: "It works.".to_owned(),
         };
         let result = match status {
             Status::Passed => TestResult::passed(&test),
             status => TestResult::not_passed(&test, *status, "S2 voted twice in term 3."),
         };
-        let terms = GradingConditions {
+        let conditions = GradingConditions {
             kit: "k".to_owned(),
             sandbox: "full".to_owned(),
             seeds: Seeds { first: 0, count: 10, secret: false },
             solved: None,
         };
         let part = student.parts.entry((*part).to_owned()).or_insert_with(|| PartResult {
-            terms,
+            conditions,
             files: "f".to_owned(),
             notes: Vec::new(),
             results: Vec::new(),
@@ -51,11 +51,13 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
 /// Creates a class: alice passed half of lab 2, bob passed all of it, carol is not fully graded, and dave submitted
 /// nothing.
 fn class() -> Gradebook {
-    let (passed, failed, open) = (Status::Passed, Status::Failed, Status::NotGraded);
+    let passed = Status::Passed;
+    let failed = Status::Failed;
+    let ungraded = Status::NotGraded;
     let rows = vec![
         row("alice", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, failed)]),
         row("bob", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, passed)]),
-        row("carol", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, open)]),
+        row("carol", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, ungraded)]),
         row("dave", "", "", &[]),
     ];
     Gradebook { rows, ..Gradebook::default() }

@@ -1,75 +1,75 @@
 //! Tests of manual adjustments.
 
+use crate::support::{error_message, temp_dir, write_file};
 use grader::people::{Adjustment, Adjustments, AppendOutcome, parse_points};
 
 fn adjustment(id: &str, part: &str, points: f64) -> Adjustment {
-    Adjustment {
-        id: id.to_owned(),
-        part: part.to_owned(),
-        points,
-        why: "A typo in the \"handout\"".to_owned(),
-        date: None,
-    }
+    crate::support::adjustment(id, part, points, "A typo in the \"handout\"")
 }
 
 #[test]
 fn adjustments_are_appended_deduplicated_and_editable() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let grades = folder.path();
-    assert_eq!(Adjustments::load(grades), Ok(Adjustments::default()));
+    assert_eq!(Adjustments::load(grades).ok(), Some(Adjustments::default()));
     let alice = adjustment("alice", "lab2b", 2.5);
-    assert_eq!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::New));
+    assert_eq!(Adjustments::append(grades, alice.clone()).ok(), Some(AppendOutcome::New));
     assert!(
-        matches!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::Duplicate(known)) if known.date.is_some())
+        matches!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::Duplicate(existing)) if existing.date.is_some())
     );
     let path = grades.join("adjustments.toml");
     let text = std::fs::read_to_string(&path).expect("the file exists");
     // A hand-written entry with no trailing newline, date or part.
     let edited = format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
-    std::fs::write(&path, &edited).expect("the folder is writable");
-    assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(AppendOutcome::New));
+    write_file(&path, &edited);
+    assert_eq!(
+        Adjustments::append(grades, adjustment("alice", "total", -1.0)).ok(),
+        Some(AppendOutcome::New)
+    );
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
-    let all = Adjustments::load(grades).expect("the data is readable");
-    assert_eq!(all.for_id("alice").map(|one| one.points).collect::<Vec<_>>(), [2.5, -1.0]);
-    assert_eq!(all.for_id("bob").map(|one| one.part.as_str()).collect::<Vec<_>>(), ["total"]);
+    let adjustments = Adjustments::load(grades).expect("the data is readable");
+    assert!(adjustments.for_id("alice").map(|entry| entry.points).eq([2.5, -1.0]), "{adjustments:?}");
+    assert!(adjustments.for_id("bob").map(|entry| &entry.part).eq(["total"]), "{adjustments:?}");
 }
 
 #[test]
 fn accepts_other_spellings_of_values() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let text = "[[adjustment]]\nid = 4001\npart\u{a0}= \"Total.\"\npoints = \"+2,5\"\nwhy = \"Bonus\"\ndate = 2026-10-12\n";
-    std::fs::write(folder.path().join("adjustments.toml"), text).expect("the folder is writable");
-    let all = Adjustments::load(folder.path()).expect("the data is readable").all;
+    write_file(folder.path().join("adjustments.toml"), text);
+    let adjustments = Adjustments::load(folder.path()).expect("the data is readable").entries;
     let date = Some("2026-10-12".to_owned());
-    assert_eq!(all, [Adjustment { why: "Bonus".to_owned(), date, ..adjustment("4001", "total", 2.5) }]);
+    assert_eq!(
+        adjustments,
+        [Adjustment { reason: "Bonus".to_owned(), date, ..adjustment("4001", "total", 2.5) }]
+    );
 }
 
 #[test]
 fn errors_include_the_line_number() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
-    std::fs::write(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n")
-        .expect("written");
-    let why = Adjustments::append(folder.path(), adjustment("alice", "total", 1.0))
-        .expect_err("the input is invalid");
-    assert!(why.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{why}");
+    let folder = temp_dir();
+    write_file(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n");
+    let error = error_message(Adjustments::append(folder.path(), adjustment("alice", "total", 1.0)));
+    assert!(error.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{error}");
 }
 
 #[test]
 fn typos_produce_suggestions() {
-    let (ids, parts) = (["alice", "bob"].map(str::to_owned), ["lab2a", "lab2b"].map(str::to_owned));
+    let ids = ["alice", "bob"].map(str::to_owned);
+    let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let check = |id, part| adjustment(id, part, 1.0).check(&ids, &parts);
-    assert_eq!((check("alice", "total"), check("bob", "lab2a")), (Ok(()), Ok(())));
-    assert_eq!(check("alise", "total"), Err("unknown submission `alise`; did you mean alice?".to_owned()));
-    assert_eq!(check("bob", "lab3"), Err("unknown part `lab3`; did you mean lab2a or lab2b?".to_owned()));
+    assert!(check("alice", "total").is_ok() && check("bob", "lab2a").is_ok());
+    assert_eq!(error_message(check("alise", "total")), "unknown submission `alise`; did you mean alice?");
+    assert_eq!(error_message(check("bob", "lab3")), "unknown part `lab3`; did you mean lab2a or lab2b?");
 }
 
 #[test]
 fn reads_points_as_people_type_them() {
     for (text, number) in [("+5", 5.0), ("-2.5", -2.5), ("−2,5", -2.5), (" 3 ", 3.0)] {
-        assert_eq!(parse_points(text), Ok(number));
+        assert_eq!(parse_points(text).ok(), Some(number));
     }
-    for wrong in ["five", "", "inf", "NaN", "1.000,5"] {
-        assert!(parse_points(wrong).is_err(), "{wrong}");
+    for invalid in ["five", "", "inf", "NaN", "1.000,5"] {
+        assert!(parse_points(invalid).is_err(), "{invalid}");
     }
 }

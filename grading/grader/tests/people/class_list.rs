@@ -2,18 +2,20 @@
 
 use super::{CLASS, class};
 use crate::intake::random;
+use crate::support::{error_message, temp_dir, write_file};
 use grader::people::ClassList;
+use grader::people::Rubric;
 
 #[track_caller]
 fn assert_same_class(text: &str) {
-    let list = ClassList::parse(text).unwrap_or_else(|why| panic!("class.csv{why}\n{text}"));
-    assert_eq!(list.people, class().people, "{text}");
+    let roster = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error:#}\n{text}"));
+    assert_eq!(roster.people, class().people, "{text}");
 }
 
 #[track_caller]
 fn assert_rejected(text: &str, words: &str) {
-    let why = ClassList::parse(text).expect_err("the class list is invalid");
-    assert!(why.contains(words), "expected `{words}` in: {why}");
+    let error = error_message(ClassList::parse(text));
+    assert!(error.contains(words), "expected `{words}` in: {error}");
 }
 
 #[test]
@@ -44,9 +46,9 @@ fn reads_common_variants_of_the_file() {
     assert_same_class(&CLASS.replace("1.5", "\"1,5\""));
     assert_same_class(&CLASS.replace("bob,", " bob\u{a0},"));
     assert_same_class(&format!("{CLASS}alice,Alice Brown,alice@example.edu,A,red,0\n"));
-    let turned: Vec<String> =
+    let reversed: Vec<String> =
         CLASS.lines().map(|line| line.split(',').rev().collect::<Vec<_>>().join(",")).collect();
-    assert_same_class(&turned.join("\n"));
+    assert_same_class(&reversed.join("\n"));
 }
 
 #[test]
@@ -57,13 +59,13 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 \"Brown, Alice\",1001,00417,alice,Lab A,
 \"Student, Test\",1099,,f00d,Lab A,
 ";
-    let list = ClassList::parse(canvas).expect("a Canvas export is valid");
-    let [alice] = &list.people[..] else { panic!("expected one person: {list:?}") };
+    let roster = ClassList::parse(canvas).expect("a Canvas export is valid");
+    let [alice] = &roster.people[..] else { panic!("expected one person: {roster:?}") };
     assert_eq!((alice.id.as_str(), alice.name.as_str()), ("1001", "Brown, Alice"));
     assert_eq!(alice.other_ids, ["00417", "alice"]);
     let roster = "username,first_name,last_name,email,section,github_id\nalice,Alice,Brown,,A,5001\n";
-    let list = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
-    assert_eq!((list.people[0].id.as_str(), list.people[0].name.as_str()), ("alice", "Alice Brown"));
+    let roster = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
+    assert_eq!((roster.people[0].id.as_str(), roster.people[0].name.as_str()), ("alice", "Alice Brown"));
     let moodle = "First name,Surname,ID number,Email address\nAlice,Brown,417,alice@example.edu\n";
     assert_eq!(ClassList::parse(moodle).expect("a Moodle export is valid").people[0].name, "Alice Brown");
 }
@@ -71,9 +73,9 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 #[test]
 fn reads_numbers_in_spreadsheet_formats() {
     let ids = |cell: &str| {
-        let list = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
-        let list = ClassList::parse(&list).expect("a list");
-        (list.people[0].id.clone(), list.people[0].other_ids.clone())
+        let class_csv = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
+        let roster = ClassList::parse(&class_csv).expect("a list");
+        (roster.people[0].id.clone(), roster.people[0].other_ids.clone())
     };
     for cell in ["1,001", "1 001", "1'001", "1.001E+03", "1001.0", "１００１"] {
         assert_eq!(ids(cell).0, "1001", "{cell}");
@@ -84,8 +86,8 @@ fn reads_numbers_in_spreadsheet_formats() {
     }
     assert_eq!(ids("0.123").0, "0.123");
     // Summary rows below a table are not students.
-    let list = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
-    assert_eq!(list.people.len(), 3, "{list:?}");
+    let roster = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
+    assert_eq!(roster.people.len(), 3, "{roster:?}");
 }
 
 #[test]
@@ -119,40 +121,44 @@ Ana,Frost,1003,ana@example.org,No groups
 ";
 
 /// Returns each person's group.
-fn groups(list: &ClassList) -> Vec<&str> {
-    list.people.iter().map(|person| person.group.as_str()).collect()
+fn groups(roster: &ClassList) -> Vec<&str> {
+    roster.people.iter().map(|person| person.group.as_str()).collect()
 }
 
 #[test]
 fn the_rubric_selects_the_team_among_several_groups() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let path = folder.path().join("class.csv");
-    std::fs::write(&path, MOODLE).expect("the folder is writable");
-    let unclear = ClassList::load(&path).expect("a list");
+    write_file(&path, MOODLE);
+    let unclear = ClassList::load(&path, &Rubric::default()).expect("a list");
     assert_eq!(groups(&unclear), ["", "", ""]);
     assert!(
-        unclear.notes[0].contains(
-            "1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in \
-            several"
-        ) && unclear.notes[0].contains("`teams = \"Team\"`"),
+        unclear.notes[0]
+            .contains("1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in several")
+            && unclear.notes[0].contains("`teams = \"Team\"`"),
         "{unclear:?}"
     );
-    let list = ClassList::load_with_teams(&path, Some("team")).expect("a list");
-    assert_eq!((groups(&list), list.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
-    let slip = ClassList::load_with_teams(&path, Some("Taem")).expect("a list");
+    let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
+    let roster = ClassList::load(&path, &with_teams("team")).expect("a list");
+    assert_eq!((groups(&roster), roster.notes.len()), (vec!["Team 1", "Team 1", ""], 0));
+    let misspelled = ClassList::load(&path, &with_teams("Taem")).expect("a list");
     assert!(
-        slip.notes[0].contains("no group name starts with `Taem`") && groups(&slip) == ["", "", ""],
-        "{slip:?}"
+        misspelled.notes[0].contains("no group name starts with `Taem`")
+            && groups(&misspelled) == ["", "", ""],
+        "{misspelled:?}"
     );
 }
 
 #[test]
 fn a_comma_may_be_part_of_a_group_name() {
-    let list = "id;group\na;Smith, Jones\nb;Smith, Jones\nc;Other\n";
-    assert_eq!(groups(&ClassList::parse(list).expect("a list")), ["Smith, Jones", "Smith, Jones", "Other"]);
-    let list = "id;team\na;Red, Lab 1\nb;Red, Lab 2\n";
-    let list = ClassList::parse(list).expect("a list");
-    assert!(list.notes[0].contains("it is unclear which groups are teams"), "{list:?}");
+    let class_csv = "id;group\na;Smith, Jones\nb;Smith, Jones\nc;Other\n";
+    assert_eq!(
+        groups(&ClassList::parse(class_csv).expect("a list")),
+        ["Smith, Jones", "Smith, Jones", "Other"]
+    );
+    let class_csv = "id;team\na;Red, Lab 1\nb;Red, Lab 2\n";
+    let roster = ClassList::parse(class_csv).expect("a list");
+    assert!(roster.notes[0].contains("it is unclear which groups are teams"), "{roster:?}");
 }
 
 #[test]
@@ -165,27 +171,27 @@ Zoe,Quell,3,zoe@example.org,Student
 Ola,Krog,4,ola@example.org,\"Student, TA\"
 Ivo,Lund,5,ivo@example.org,Hilfskraft
 ";
-    let list = ClassList::parse(gradescope).expect("a list");
-    assert_eq!(list.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(), ["3", "4", "5"]);
-    assert!(list.notes[0].contains("skipped 2 people with a staff role"), "{list:?}");
-    assert!(list.notes[1].contains("unknown role `Hilfskraft`"), "{list:?}");
+    let roster = ClassList::parse(gradescope).expect("a list");
+    assert_eq!(roster.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(), ["3", "4", "5"]);
+    assert!(roster.notes[0].contains("skipped 2 people with a staff role"), "{roster:?}");
+    assert!(roster.notes[1].contains("unknown role `Hilfskraft`"), "{roster:?}");
 }
 
 #[test]
 fn reads_common_encodings() {
-    let folder = tempfile::tempdir().expect("the folder is writable");
+    let folder = temp_dir();
     let path = folder.path().join("class.csv");
     let utf16: Vec<u8> = format!("\u{feff}{CLASS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [format!("\u{feff}{CLASS}").into_bytes(), utf16, CLASS.as_bytes().to_vec()] {
-        std::fs::write(&path, bytes).expect("the folder is writable");
-        assert_eq!(ClassList::load(&path).expect("a list").people, class().people);
+        write_file(&path, bytes);
+        assert_eq!(ClassList::load(&path, &Rubric::default()).expect("a list").people, class().people);
     }
-    let latin: Vec<u8> = CLASS.chars().map(|letter| letter as u8).collect();
-    std::fs::write(&path, latin).expect("the folder is writable");
-    let why = ClassList::load(&path).expect_err("the encoding is unknown");
+    let latin: Vec<u8> = CLASS.chars().map(|ch| ch as u8).collect();
+    write_file(&path, latin);
+    let error = error_message(ClassList::load(&path, &Rubric::default()));
     assert!(
-        why.starts_with("class.csv, line 4 is not valid UTF-8") && why.contains("save it as UTF-8"),
-        "{why}"
+        error.starts_with("class.csv, line 4 is not valid UTF-8") && error.contains("save it as UTF-8"),
+        "{error}"
     );
 }
 
@@ -212,15 +218,15 @@ fn arbitrary_text_never_causes_a_panic() {
     ];
     let mut next = random(7);
     for _ in 0..1_500 {
-        let mut text = String::new();
-        for _ in 0..24 {
-            text.push_str(pieces[next(pieces.len())]);
-        }
+        let text: String = (0..24).map(|_| pieces[next(pieces.len())]).collect();
         match ClassList::parse(&text) {
-            Ok(list) => {
-                assert!(!list.people.is_empty() && list.people.iter().all(|one| !one.id.is_empty()), "{text}")
+            Ok(roster) => {
+                assert!(
+                    !roster.people.is_empty() && roster.people.iter().all(|person| !person.id.is_empty()),
+                    "{text}"
+                )
             }
-            Err(why) => assert!(why.len() > 10, "{text}"),
+            Err(error) => assert!(format!("{error:#}").len() > 10, "{text}"),
         }
     }
 }

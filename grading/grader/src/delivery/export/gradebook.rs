@@ -31,6 +31,15 @@ pub enum Platform {
     Moodle,
 }
 
+impl Platform {
+    fn name(self) -> &'static str {
+        match self {
+            Platform::Canvas => "Canvas",
+            Platform::Moodle => "Moodle",
+        }
+    }
+}
+
 /// Canvas ignores every column whose title contains one of these.
 const CANVAS_IGNORED_TITLES: [&str; 9] = [
     "Current Score",
@@ -63,34 +72,19 @@ pub struct FilledGradebook {
     pub notes: Vec<String>,
 }
 
-/// Enters the points into the file. `asked` explicitly assigns columns that cannot be matched by title.
+/// Enters the points into the file. `requested` explicitly assigns columns that cannot be matched by title. With
+/// `missing_is_zero`, a lab that a student has not handed in gets a zero.
 ///
 /// # Errors
 /// Returns an error if the file is not a gradebook of this platform, or if the columns are ambiguous.
 pub fn fill(
     bytes: &[u8],
     platform: Platform,
-    book: &Gradebook,
-    asked: &[String],
+    gradebook: &Gradebook,
+    requested: &[String],
+    missing_is_zero: bool,
 ) -> Result<FilledGradebook, CliError> {
-    fill_all(bytes, platform, book, asked, false)
-}
-
-/// Like [`fill`], but can enter zeros for labs that a student has not handed in.
-///
-/// # Errors
-/// See [`fill`].
-pub fn fill_all(
-    bytes: &[u8],
-    platform: Platform,
-    book: &Gradebook,
-    asked: &[String],
-    nothing_is_zero: bool,
-) -> Result<FilledGradebook, CliError> {
-    let name = match platform {
-        Platform::Canvas => "Canvas",
-        Platform::Moodle => "Moodle",
-    };
+    let name = platform.name();
     let mut table = Table::read(bytes, |table| title_row(table, platform).is_some()).ok_or_else(|| {
         CliError::usage(format!(
             "not a gradebook exported from {name}. Export it again as CSV, and keep the column titles"
@@ -101,86 +95,81 @@ pub fn fill_all(
     if let (Platform::Moodle, Some(column)) = (platform, address_column(&table, titles)) {
         readable.set(titles, column, "Email address");
     }
-    let (list, lines) = ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
-        .map_err(|why| CliError::usage(format!("the gradebook{why}")))?;
+    let (roster, lines) = ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
+        .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
-    let graded = graded_parts(book);
-    let unread = ignored_column_notes(&table, titles, platform);
+    let graded = graded_parts(gradebook);
+    let ignored_columns = ignored_column_notes(&table, titles, platform);
     let chosen =
-        columns::choose(&grade_columns(&table, titles, platform), &graded, asked).map_err(|why| {
-            CliError { sentence: [vec![why.sentence], unread.clone()].concat().join(". "), ..why }
+        columns::choose(&grade_columns(&table, titles, platform), &graded, requested).map_err(|error| {
+            CliError { message: [vec![error.message], ignored_columns.clone()].concat().join(". "), ..error }
         })?;
-    let index = Index::new(&list.people);
-    let Matches { found, by_name, unmatched } = match_people(&index, &book.rows);
+    let index = Index::new(&roster.people);
+    let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);
     let comma = table.has_decimal_commas();
-    let mut notes = unread;
+    let mut notes = ignored_columns;
     for (column, part) in &chosen {
-        let highest = max_accepted_grade(&table, *column, platform);
+        let scope = if part == TOTAL { "" } else { part };
+        let max_grade = max_accepted_grade(&table, *column, platform);
         let mut too_high = Vec::new();
         let title = table.cell(titles, *column);
-        let (mut entered, mut open, mut excused, mut nothing) = (0, Vec::new(), Vec::new(), Vec::new());
-        for (person, row) in &found {
-            let Some(place) = rows[*person] else { continue };
-            let points = row.points(if part == TOTAL { "" } else { part });
-            let who = list.people[*person].name.clone();
-            let who = if who.is_empty() { row.member.id.clone() } else { who };
-            if CANVAS_LOCKED_CELLS.contains(&table.cell(place, *column).as_str()) {
-                excused.push(who);
-            } else if !nothing_is_zero && (row.member.submission.is_none() || points.most == 0.0) {
-                nothing.push(who);
-            } else if points.open > 0.0 {
-                open.push(who);
-            } else if points.points > highest {
-                too_high.push(format!("{who} ({})", format_points(points.points)));
+        let mut entered = 0;
+        let mut ungraded = Vec::new();
+        let mut excused = Vec::new();
+        let mut not_submitted = Vec::new();
+        for (person, row) in &rows_by_person {
+            let Some(row_index) = rows[*person] else { continue };
+            let points = row.points(scope);
+            let name = roster.people[*person].name.clone();
+            let name = if name.is_empty() { row.member.id.clone() } else { name };
+            if CANVAS_LOCKED_CELLS.contains(&table.cell(row_index, *column).as_str()) {
+                excused.push(name);
+            } else if !missing_is_zero && (row.member.submission.is_none() || points.max == 0.0) {
+                not_submitted.push(name);
+            } else if points.ungraded > 0.0 {
+                ungraded.push(name);
+            } else if points.points > max_grade {
+                too_high.push(format!("{name} ({})", format_points(points.points)));
             } else {
                 let points = format_points(points.points);
-                table.set(place, *column, &if comma { points.replace('.', ",") } else { points });
+                table.set(row_index, *column, &if comma { points.replace('.', ",") } else { points });
                 entered += 1;
             }
         }
         notes.push(format!(
             "`{title}` now contains the {part} points for {entered} of {} people.",
-            list.people.len()
+            roster.people.len()
         ));
-        let most = found
-            .values()
-            .map(|row| row.points(if part == TOTAL { "" } else { part }).most)
-            .fold(0.0, f64::max);
-        notes.extend(mismatched_maximum(&table, *column, most).map(|possible| {
-            format!(
-                "This column is worth {possible} points in {name}, but {part} is worth {}. Change the maximum in \
-                 {name}.",
-                format_points(most)
-            )
-        }));
-        let mut unchanged = |why: &str, who: Vec<String>| {
-            if !who.is_empty() {
-                notes.push(format!("{why}; these cells are unchanged: {}.", who.join(", ")));
-            }
-        };
-        unchanged("Moodle rejects the whole file if a grade is above 100", too_high);
-        unchanged("Not fully graded", open);
-        unchanged("No submission", nothing);
-        unchanged("Excused or not assigned", excused);
-    }
-    let missing = list.people.iter().enumerate().filter(|(person, _)| !found.contains_key(person));
-    let missing: Vec<String> =
-        missing.map(|(_, one)| if one.name.is_empty() { one.id.clone() } else { one.name.clone() }).collect();
-    for (what, who) in [
-        ("Matched only by name, so please check", by_name),
-        ("In the gradebook, but not in the grades", missing),
-        ("In the grades, but not in the gradebook", unmatched),
-    ] {
-        if !who.is_empty() {
-            notes.push(format!("{what}: {}.", who.join(", ")));
+        let max = rows_by_person.values().map(|row| row.points(scope).max).fold(0.0, f64::max);
+        notes.extend(maximum_note(&table, *column, name, part, max));
+        let skipped = [
+            ("Moodle rejects the whole file if a grade is above 100", too_high),
+            ("Not fully graded", ungraded),
+            ("No submission", not_submitted),
+            ("Excused or not assigned", excused),
+        ];
+        for (reason, names) in skipped {
+            notes.extend(list_note(&format!("{reason}; these cells are unchanged"), &names));
         }
     }
+    let missing = roster.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
+    let missing: Vec<String> = missing
+        .map(|(_, person)| if person.name.is_empty() { person.id.clone() } else { person.name.clone() })
+        .collect();
+    notes.extend(list_note("Matched only by name, so please check", &by_name));
+    notes.extend(list_note("In the gradebook, but not in the grades", &missing));
+    notes.extend(list_note("In the grades, but not in the gradebook", &unmatched));
     Ok(FilledGradebook { bytes: table.bytes(), notes: notes.iter().map(|note| sanitize(note)).collect() })
 }
 
+/// Returns a note that lists these people, if there are any.
+fn list_note(heading: &str, names: &[String]) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{heading}: {}.", names.join(", ")))
+}
+
 /// Returns the labs and parts for which at least one student has points.
-fn graded_parts(book: &Gradebook) -> Vec<String> {
-    let parts = book.rows.iter().flat_map(|row| row.student.parts.keys());
+fn graded_parts(gradebook: &Gradebook) -> Vec<String> {
+    let parts = gradebook.rows.iter().flat_map(|row| row.student.parts.keys());
     let names: BTreeSet<&str> = parts.flat_map(|part| [part.as_str(), lab(part)]).collect();
     names.into_iter().map(str::to_owned).collect()
 }
@@ -214,23 +203,23 @@ fn address_column(table: &Table, titles: usize) -> Option<usize> {
 
 /// Returns the grade columns and their titles.
 fn grade_columns(table: &Table, titles: usize, platform: Platform) -> Vec<(usize, String)> {
-    let all = table.row(titles);
-    let about_people = match platform {
-        Platform::Canvas => all.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
+    let headers = table.row(titles);
+    let last_personal_column = match platform {
+        Platform::Canvas => headers.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
         // Each site chooses which personal data it exports, and in which order.
         Platform::Moodle => None,
     };
-    let takes_points = |title: &str| match platform {
+    let accepts_points = |title: &str| match platform {
         Platform::Canvas => !CANVAS_IGNORED_TITLES.iter().any(|other| title.contains(other)),
         Platform::Moodle => !MOODLE_OTHER_FORMATS.iter().any(|end| title.to_lowercase().ends_with(end)),
     };
-    let all = all.into_iter().enumerate().skip(about_people.map_or(0, |last| last + 1));
-    all.filter(|(_, title)| !title.is_empty() && takes_points(title)).collect()
+    let columns = headers.into_iter().enumerate().skip(last_personal_column.map_or(0, |last| last + 1));
+    columns.filter(|(_, title)| !title.is_empty() && accepts_points(title)).collect()
 }
 
 /// Returns notes about assignments that Canvas ignores because of their titles.
 fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec<String> {
-    let sentence = |title: String| {
+    let message = |title: String| {
         // An assignment's title ends with its ID; the titles of Canvas's own totals do not.
         let (_, number) = title.strip_suffix(')')?.rsplit_once(" (")?;
         let word = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))?;
@@ -241,8 +230,8 @@ fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec
             )
         })
     };
-    let all = if platform == Platform::Canvas { table.row(titles) } else { Vec::new() };
-    all.into_iter().filter_map(sentence).collect()
+    let headers = if platform == Platform::Canvas { table.row(titles) } else { Vec::new() };
+    headers.into_iter().filter_map(message).collect()
 }
 
 /// Returns the highest grade that the platform accepts in this column. If the column already contains a grade above the
@@ -253,11 +242,16 @@ fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
 }
 
-/// Returns the column's maximum points in Canvas, if that value differs from `most`.
-fn mismatched_maximum(table: &Table, column: usize, most: f64) -> Option<String> {
+/// Returns a note if the column's maximum points on the platform differ from `max`, the part's.
+fn maximum_note(table: &Table, column: usize, platform: &str, part: &str, max: f64) -> Option<String> {
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
-    let told = table.cell(row, column);
-    let possible: f64 = told.replace(',', ".").parse().ok()?;
-    ((possible - most).abs() > 0.005).then_some(told)
+    let cell = table.cell(row, column);
+    let column_max: f64 = cell.replace(',', ".").parse().ok()?;
+    ((column_max - max).abs() > 0.005).then(|| {
+        format!(
+            "This column is worth {cell} points in {platform}, but {part} is worth {}. Change the maximum in {platform}.",
+            format_points(max)
+        )
+    })
 }
