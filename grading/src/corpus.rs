@@ -262,12 +262,10 @@ pub fn select<T>(
     requested: &[String],
     kind: &str,
 ) -> Result<Vec<T>, CliError> {
+    // Only the number counts, so a mutant's former name still selects it.
+    let number_of = |name: &str| name.split('-').next()?.parse::<u32>().ok();
     let is_match = |item: &T, name: &str| {
-        let id = id(item);
-        let number = name.trim_start_matches('0');
-        let id_number = id.split_once('-').map_or(id, |(id_number, _)| id_number).trim_start_matches('0');
-        id == name
-            || (!number.is_empty() && id_number == number && number.bytes().all(|byte| byte.is_ascii_digit()))
+        id(item) == name || number_of(name).is_some_and(|number| number_of(id(item)) == Some(number))
     };
     for name in requested {
         if !items.iter().any(|item| is_match(item, name)) {

@@ -32,7 +32,7 @@ fn errors_are_one_sentence() {
         (&["page", "--check", "--soak", "x"], "cannot be used with"),
         (&["page", "--check", "--out", "gone.md"], "cannot read gone.md: "),
         (
-            &["reports", "--only", "60"],
+            &["reports", "--only", "60-heartbeat-timer-runs-on"],
             "60-heartbeat-timer-not-stopped is declared equivalent to the reference",
         ),
         (

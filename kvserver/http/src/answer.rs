@@ -102,7 +102,7 @@ impl ApiError {
     }
 
     /// Reports why the client's input cannot be parsed.
-    pub(crate) fn invalid(error: impl std::error::Error) -> ApiError {
+    pub(crate) fn invalid(error: impl std::fmt::Display) -> ApiError {
         ApiError::bad_request(error.to_string())
     }
 

@@ -180,7 +180,8 @@ fn descriptions_omit_comments() {
         mutants.iter().map(|mutant| mutant.sentence(text)).collect::<Vec<_>>()
     };
     let plain = describe("fn f(&mut self) {\n self.open(\"a://b\");\n self.close();\n}");
-    let commented = describe("fn f(&mut self) {\n self.open(\"a://b\"); // first\n // \"why\n self.close();\n}");
+    let commented =
+        describe("fn f(&mut self) {\n self.open(\"a://b\"); // first\n // \"why\n self.close();\n}");
     assert_eq!(commented, plain);
     assert!(plain.contains(&"without `self.open(\"a://b\");`".to_owned()), "{plain:#?}");
 }

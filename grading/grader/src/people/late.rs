@@ -30,8 +30,8 @@ pub(crate) fn days_late(zone: &TimeZone, deadline: Timestamp, time: Timestamp) -
     // Delays are stored in whole seconds.
     let time = Timestamp::from_second(time.as_second()).unwrap_or(time);
     // A change of the clocks moves the end of a day by less than a day.
-    let min_percent = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
-    let days = (min_percent..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
+    let min_days = (time.duration_since(deadline).as_secs() / 86_400 - 1).clamp(0, MAX_DAYS);
+    let days = (min_days..MAX_DAYS).find(|days| time <= add_days(zone, deadline, *days as f64));
     days.unwrap_or(MAX_DAYS) as u64
 }
 
