@@ -165,7 +165,7 @@ pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &
         return None;
     }
     let pairs = before.into_iter().zip(after).enumerate();
-    let changed = pairs.filter(|(_, (left, other))| original[left.clone()] != text[other.clone()]);
+    let changed = pairs.filter(|(_, (left, right))| original[left.clone()] != text[right.clone()]);
     Some(changed.map(|(number, (_, body))| (number, &text[body])).collect())
 }
 

@@ -12,13 +12,13 @@ const LABEL_WIDTH: usize = 19;
 
 /// Returns the complete text, one package after the other.
 pub fn render_text(headers: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
-    let of_package = |header: &Header| {
+    let render_one = |header: &Header| {
         let selected = mutants.iter().zip(lines).filter(|(_, line)| line.package == header.package);
         let (mutants, lines): (Vec<_>, Vec<_>) =
             selected.map(|(mutant, line)| (mutant.clone(), line.clone())).unzip();
         render_package(header, &mutants, &lines)
     };
-    let texts: Vec<String> = headers.iter().map(of_package).collect();
+    let texts: Vec<String> = headers.iter().map(render_one).collect();
     texts.join("\n")
 }
 

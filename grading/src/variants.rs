@@ -142,8 +142,8 @@ pub fn render_text(headers: &[Header], variants: &[Variant], lines: &[VariantLin
     }
     out.push('\n');
     for header in headers {
-        let of_package = lines.iter().filter(|line| line.package == header.package).cloned();
-        let _ = writeln!(out, "{}", totals(&of_package.collect::<Vec<_>>()));
+        let package_lines = lines.iter().filter(|line| line.package == header.package).cloned();
+        let _ = writeln!(out, "{}", totals(&package_lines.collect::<Vec<_>>()));
     }
     out
 }

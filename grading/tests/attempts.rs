@@ -71,7 +71,7 @@ fn unmet() -> Ending {
     })
 }
 
-fn run(seed: u64, extension: Ending) -> Run {
+fn run(seed: u64, ending: Ending) -> Run {
     let header = Header {
         schema: SCHEMA,
         run: RunId { name: "made up".to_owned(), seed },
@@ -81,7 +81,7 @@ fn run(seed: u64, extension: Ending) -> Run {
         scripted: vec![],
         durability: Durability::Assumed,
     };
-    Run::from_records(header, vec![], extension)
+    Run::from_records(header, vec![], ending)
 }
 
 fn suite() -> Suite {

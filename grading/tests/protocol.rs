@@ -188,7 +188,7 @@ fn records(path: &Path) -> Vec<Record> {
 }
 
 #[test]
-fn protocols_outside_the_workspace_pass_and_their_mistakes_are_named() {
+fn external_protocols_pass_and_their_bugs_are_reported() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let project = Project::create(folder.path());
     for (package, result) in [(COMMIT, "ok. 2 passed"), (GOSSIP, "ok. 1 passed")] {

@@ -207,7 +207,7 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
 
 /// Here the watcher's parent is a shell instead of the grader that created the command, as if the grader had been
 /// killed.
-pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
+pub(crate) fn a_program_is_killed_when_the_grader_dies() {
     for sandbox in sandboxes() {
         let command = attempt(&sandbox, &[], &["wait", "60000"]);
         let mut orphan = Command::new("/bin/sh");

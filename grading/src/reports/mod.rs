@@ -256,9 +256,9 @@ fn write(root: &Path, text: &ReportFile, new: &str) -> Result<(), CliError> {
 fn difference(text: &ReportFile, new: &str) -> String {
     let old: Vec<&str> = text.old.as_deref().unwrap_or_default().lines().collect();
     let new: Vec<&str> = new.lines().collect();
-    let common = old.iter().zip(&new).take_while(|(left, other)| left == other).count();
+    let common = old.iter().zip(&new).take_while(|(left, right)| left == right).count();
     let tail = old[common..].iter().rev().zip(new[common..].iter().rev());
-    let tail = tail.take_while(|(left, other)| left == other).count();
+    let tail = tail.take_while(|(left, right)| left == right).count();
     let side = |sign: char, lines: &[&str]| {
         let lines = lines[common..lines.len() - tail].iter();
         lines.map(|line| format!("\n{sign} {line}")).collect::<String>()

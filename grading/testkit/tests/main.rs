@@ -4,12 +4,12 @@ use std::process::{Command, ExitCode};
 
 fn main() -> ExitCode {
     if std::env::var_os("RAFTLAB_FAKE").is_some() {
-        return testkit::run(testkit::tests![lacks_a_program, panics]);
+        return testkit::run(testkit::tests![needs_missing_program, panics]);
     }
     testkit::run(testkit::tests![a_missing_tool_is_never_a_pass, a_panic_is_a_failure])
 }
 
-fn lacks_a_program() {
+fn needs_missing_program() {
     testkit::program("no-such-program");
 }
 
@@ -26,11 +26,11 @@ fn run(test: &str, variables: &[(&str, &str)]) -> (bool, String) {
 }
 
 fn a_missing_tool_is_never_a_pass() {
-    let (succeeded, output) = run("lacks_a_program", &[]);
+    let (succeeded, output) = run("needs_missing_program", &[]);
     assert!(succeeded && output.contains("ignored (no-such-program is not installed)"), "{output}");
     assert!(output.contains("0 passed; 0 failed; 1 ignored"), "{output}");
     for strict in [("RAFTLAB_TOOLS", "required"), ("NEXTEST", "1")] {
-        let (succeeded, output) = run("lacks_a_program", &[strict]);
+        let (succeeded, output) = run("needs_missing_program", &[strict]);
         assert!(!succeeded && output.contains("no-such-program is not installed"), "{output}");
     }
 }

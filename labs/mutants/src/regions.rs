@@ -70,7 +70,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
         let error_at = |message: &str| MarkerError { line, sentence: message.to_owned() };
-        let (lab, message) = lab_and_sentence(marker).ok_or_else(|| {
+        let (lab, message) = parse_lab_and_description(marker).ok_or_else(|| {
             error_at("invalid marker; expected `// region lab2a: What the student has to write.`")
         })?;
         let function = function_below(line, &functions, &lines).ok_or_else(|| {
@@ -102,8 +102,8 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     Ok(regions)
 }
 
-/// Splits the rest of a marker line, after [`MARKER`], into the part and the sentence.
-fn lab_and_sentence(rest: &str) -> Option<(&str, &str)> {
+/// Splits the rest of a marker line, after [`MARKER`], into the part and the description.
+fn parse_lab_and_description(rest: &str) -> Option<(&str, &str)> {
     let (lab, description) = rest.strip_prefix(' ')?.split_once(':')?;
     let lab = lab.trim();
     let description = description.trim();

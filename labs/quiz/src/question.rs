@@ -157,7 +157,7 @@ pub fn diff_with_context(text: &str, change: &Mutant) -> String {
     let old: Vec<&str> = text.lines().collect();
     let new: Vec<&str> = new.lines().collect();
     let common_length = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
-        pairs.take_while(|(left, other)| left == other).count()
+        pairs.take_while(|(left, right)| left == right).count()
     };
     let start = common_length(&mut old.iter().zip(&new));
     let rest = common_length(&mut old[start..].iter().rev().zip(new[start..].iter().rev()));

@@ -83,8 +83,7 @@ impl Trace {
 
     /// Returns the position of the first record at which the other run differs, and that run's records from there on.
     pub fn diverges_from(&self, other: &Trace) -> Option<(usize, Vec<Record>)> {
-        let first_difference =
-            self.lines().zip(other.lines()).position(|(own_line, other)| own_line != other);
+        let first_difference = self.lines().zip(other.lines()).position(|(line, other)| line != other);
         let lines = self.lines().count();
         let others = other.lines().count();
         // One run may be a prefix of the other.

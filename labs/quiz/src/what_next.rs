@@ -197,19 +197,19 @@ fn texts(answers: &[Answer]) -> Vec<String> {
 
 /// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
-    let is_alike = |left: &String, other: &String| {
+    let is_alike = |left: &String, right: &String| {
         let prefix = |text: &String| text.trim_end_matches("; …").to_owned();
-        let is_open = left.ends_with('…') || other.ends_with('…');
+        let is_open = left.ends_with('…') || right.ends_with('…');
         let left_prefix = prefix(left);
-        let other_prefix = prefix(other);
-        left == other
-            || is_open && (left_prefix.starts_with(&other_prefix) || other_prefix.starts_with(&left_prefix))
+        let right_prefix = prefix(right);
+        left == right
+            || is_open && (left_prefix.starts_with(&right_prefix) || right_prefix.starts_with(&left_prefix))
     };
     let mut pairs = texts
         .iter()
         .enumerate()
         .flat_map(|(number, left)| texts[number + 1..].iter().map(move |right| (left, right)));
-    !pairs.any(|(left, other)| is_alike(left, other))
+    !pairs.any(|(left, right)| is_alike(left, right))
 }
 
 /// Formats the first or last few of these records as a table with one column per node, up to a maximum number of nodes.

@@ -142,15 +142,15 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
             format!("Your Raft core requested an invalid action: {problem} ({node} at {time})."),
         )],
         None => {
-            let (prefix, suffix) = match culprit {
+            let (when_and_where, on_server) = match culprit {
                 Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
                 None => (format!("at {time}"), String::new()),
             };
             let before = format!(
-                "The step that panicked recorded no events. These are the last events{suffix} before that step."
+                "The step that panicked recorded no events. These are the last events{on_server} before that step."
             );
             vec![
-                ("panicked", format!("{prefix}: {message}")),
+                ("panicked", format!("{when_and_where}: {message}")),
                 ("location", location.to_owned()),
                 ("before", before),
             ]

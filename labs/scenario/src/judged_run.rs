@@ -104,8 +104,9 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
         let kind = CauseKind::NotImplemented;
         return JudgedRun::without_trace(Some(run), kind, message.clone(), message, report);
     }
-    let is_missed_by_chance =
-        |failure: &Failure| failure.kind == CauseKind::Missed && others_exercise(scenario, seed, &run);
+    let is_missed_by_chance = |failure: &Failure| {
+        failure.kind == CauseKind::Missed && other_seeds_exercise_rules(scenario, seed, &run)
+    };
     if let Some(failure) = judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure)) {
         // Stuck code would get stuck again, and every stuck run costs a thread.
         let stuck = failure.kind == CauseKind::Stuck;
@@ -125,7 +126,7 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
 ///
 /// Decision: the other seeds follow from this one. Rejected: the seeds that the user selected, because the verdict on a
 /// seed would then depend on the command.
-fn others_exercise(scenario: &Scenario, seed: u64, first_run: &Run) -> bool {
+fn other_seeds_exercise_rules(scenario: &Scenario, seed: u64, first_run: &Run) -> bool {
     // A shrunk run omits faults that only its own seed has.
     if !scenario.seeded || !thread_plan::current().is_default() {
         return false;

@@ -173,7 +173,7 @@ impl Names {
         for (index, token) in tokens.iter().enumerate() {
             match token {
                 TokenTree::Group(group) => self.scan_paths(&group.stream(), findings),
-                TokenTree::Ident(first) if begins_path(&tokens[..index]) => {
+                TokenTree::Ident(first) if can_start_path(&tokens[..index]) => {
                     let (path, length) = path_at(&tokens[index..]);
                     let next = &tokens[index + length..];
                     let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
@@ -243,7 +243,7 @@ fn follows_pub(before: &[TokenTree]) -> bool {
 
 /// Returns whether a path can start after these tokens: not after `.`, in the middle of another path, or as the name of
 /// a definition.
-fn begins_path(before: &[TokenTree]) -> bool {
+fn can_start_path(before: &[TokenTree]) -> bool {
     let is_one_of = |word: &Ident, list: &[&str]| list.iter().any(|name| word == name);
     match before {
         // In `return ::std::…`, the path does not start with `return`.

@@ -174,11 +174,11 @@ impl Report {
         let mut failures = Vec::new();
         let mut by_scenario = Vec::new();
         for &Listed { ref name, seeded, .. } in scenarios {
-            let scenario = progress.scenario(name);
-            totals.add(&scenario.totals);
-            spent.add(scenario.spent);
-            failures.extend(scenario.failures);
-            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = scenario.totals;
+            let scenario_progress = progress.scenario(name);
+            totals.add(&scenario_progress.totals);
+            spent.add(scenario_progress.spent);
+            failures.extend(scenario_progress.failures);
+            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = scenario_progress.totals;
             let name = name.clone();
             by_scenario.push(ScenarioTotals { name, seeded, runs, failed, events, virtual_ns, rpcs, rules });
         }

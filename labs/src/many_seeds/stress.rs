@@ -106,11 +106,11 @@ impl Report {
         let mut tests = Vec::new();
         let mut failures = Vec::new();
         for listed in scenarios {
-            let scenario = progress.scenario(&listed.name);
-            let runs = scenario.totals.runs;
-            let failed = scenario.totals.failed;
+            let scenario_progress = progress.scenario(&listed.name);
+            let runs = scenario_progress.totals.runs;
+            let failed = scenario_progress.totals.failed;
             tests.push(Test { name: listed.name.clone(), seeded: listed.seeded, runs, failed });
-            failures.extend(scenario.failures);
+            failures.extend(scenario_progress.failures);
         }
         let groups = group_by_cause(failures);
         let count = |not_judged: bool| {

@@ -62,9 +62,9 @@ fn table(course: &Course) -> String {
         let functions = format!("{written} of {}", part.functions.len());
         let tests = format!("{} of {}", part.passed().count(), part.tests.len());
         let points = part.points();
-        sum = sum
-            .zip(points)
-            .map(|((earned, possible), (part_earned, maximum))| (earned + part_earned, possible + maximum));
+        sum = sum.zip(points).map(|((earned, possible), (part_earned, part_possible))| {
+            (earned + part_earned, possible + part_possible)
+        });
         let points =
             points.map_or("unknown".to_owned(), |(earned, maximum)| format!("{earned} of {maximum}"));
         out.push_str(&format!("{:<8}{functions:>17}{tests:>19}{points:>14}\n", part.lab));

@@ -76,8 +76,8 @@ pub(super) struct PlayResult {
 
 impl PlayResult {
     /// Serializes the result together with these additional JSON fields.
-    pub(super) fn json(&self, fields: &Value) -> String {
-        let mut rest = fields.clone();
+    pub(super) fn json(&self, extra_fields: &Value) -> String {
+        let mut rest = extra_fields.clone();
         rest["ended"] = json!(self.ending);
         // Drops the opening brace, so that the fields continue the object.
         format!("{{\"moments\":[{}],{}", self.moments.join(","), &rest.to_string()[1..])

@@ -88,7 +88,7 @@ pub enum Termination {
 
 /// Describes a test program crash that occurred while running `request`. `last` describes the last result.
 pub fn describe_crash(request: &Request, last: Option<String>, status: impl std::fmt::Display) -> String {
-    let position = match (&request.names[..], request.seeds, last) {
+    let crash_point = match (&request.names[..], request.seeds, last) {
         ([name], Seeds::Only(seed), _) => format!("in {name} with seed {seed}"),
         (_, _, None) => "before its first result".to_owned(),
         (_, _, Some(last)) if request.jobs == 1 => format!("right after {last}"),
@@ -96,7 +96,7 @@ pub fn describe_crash(request: &Request, last: Option<String>, status: impl std:
     };
     let advice = if request.jobs == 1 { "" } else { ". Use --jobs 1 to find the scenario" };
     format!(
-        "the test program crashed ({status}) {position}. The code probably overflowed the stack, aborted or \
+        "the test program crashed ({status}) {crash_point}. The code probably overflowed the stack, aborted or \
          called exit{advice}"
     )
 }

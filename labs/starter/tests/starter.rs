@@ -288,7 +288,7 @@ fn the_list_of_files_is_checked() {
 }
 
 #[test]
-fn links_to_pages_that_students_lack_become_text() {
+fn links_to_excluded_pages_become_plain_text() {
     let workspace = workspace(&[
         (
             "COMPATIBILITY.md",

@@ -74,7 +74,7 @@ This machine is ready for the labs.
 }
 
 #[test]
-fn other_systems_are_told_what_is_missing_and_how_to_get_linux() {
+fn other_systems_get_a_list_of_limitations_and_linux_setup_advice() {
     for (os, name, remedy) in [
         ("macos", "On macOS", "dev container"),
         ("windows", "On Windows", "wsl --install"),

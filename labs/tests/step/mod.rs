@@ -138,8 +138,11 @@ pub(crate) fn a_lost_message_is_sent_again() {
     for line in ["elect s1 with s3", "settle", "propose s1 a"] {
         assert_eq!(browser.eval(&format!("act('{line}')")), true);
     }
-    let progress = "[aria-label^=\"s1,\"] .known";
-    assert_eq!(browser.text(progress).split_whitespace().collect::<String>(), "s2s3nextIndex33matchIndex11");
+    let progress_selector = "[aria-label^=\"s1,\"] .known";
+    assert_eq!(
+        browser.text(progress_selector).split_whitespace().collect::<String>(),
+        "s2s3nextIndex33matchIndex11"
+    );
     click(&mut browser, "s1->s2 entries");
     click(&mut browser, "drop s1->s2 entries");
     assert!(browser.text("[data-key=\"to s1\"]").contains("s2 will not answer AppendEntries"));

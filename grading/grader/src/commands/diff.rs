@@ -183,8 +183,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
 }
 
 /// Returns whether points differ by more than a rounding error.
-fn differs(left: f64, other: f64) -> bool {
-    (left - other).abs() > MIN_DIFFERENCE
+fn differs(left: f64, right: f64) -> bool {
+    (left - right).abs() > MIN_DIFFERENCE
 }
 
 /// Describes how a test's contribution to the grade has changed.

@@ -57,7 +57,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     // An exam uses the starter's cargo configuration instead of the grader's.
     let settings = generator.kit.starter.get(CONFIG).map(|text| String::from_utf8_lossy(text).into_owned());
     let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
-    let mut with_solution = Vec::new();
+    let mut fallbacks = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
         let folder = out.join(id);
@@ -88,7 +88,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
                     Ok(bug) => bug,
                     // Students without working code get the course's solution with a planted bug.
                     Err(error) => {
-                        with_solution.push((id.as_str(), error));
+                        fallbacks.push((id.as_str(), error));
                         plant_bug(
                             &generator,
                             &generator.checkout_solution(&part)?,
@@ -122,7 +122,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         );
     }
     say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
-    for (id, reason) in with_solution {
+    for (id, reason) in fallbacks {
         say!("{id} gets the course's solution: {reason:#}");
     }
     Ok(ExitCode::SUCCESS)

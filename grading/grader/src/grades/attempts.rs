@@ -126,7 +126,7 @@ impl Plan {
         let total = |plan: &Plan| plan.values.iter().sum::<f64>();
         let values = self.values.iter().copied().zip(other.values.iter().copied());
         let mut pairs = [(total(self), total(other))].into_iter().chain(values);
-        pairs.find(|(left, other)| (left - other).abs() > EPSILON).is_some_and(|(left, other)| left > other)
+        pairs.find(|(left, right)| (left - right).abs() > EPSILON).is_some_and(|(left, right)| left > right)
     }
 
     /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no such candidate.

@@ -274,8 +274,8 @@ fn common_affixes(entries: &[Entry]) -> Affixes {
     };
     let names: Vec<String> = entries.iter().filter_map(|entry| plain_name(&entry)).collect();
     // Two names with a common prefix may be a coincidence, unless they are repositories.
-    let is_pattern = names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
-    if is_pattern {
+    let has_naming_pattern = names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
+    if has_naming_pattern {
         Affixes::from_names(&names.iter().map(String::as_str).collect::<Vec<_>>())
     } else {
         Affixes::default()

@@ -35,9 +35,9 @@ pub fn class(gradebook: &Gradebook) -> String {
 
 /// Returns a histogram of the points for a lab.
 fn histogram(students: &[&Student], lab: &str) -> Html {
-    let all_points = students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
+    let scores = students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
     // Ungraded points must not count as zero.
-    let (points, ungraded): (Vec<_>, Vec<_>) = all_points.partition(|points| points.ungraded == 0.0);
+    let (points, ungraded): (Vec<_>, Vec<_>) = scores.partition(|points| points.ungraded == 0.0);
     let ungraded_note = match ungraded.len() {
         0 => Html::default(),
         count => html!("<p class=\"soft\">{} not fully graded yet, and not included here.</p>\n", count),

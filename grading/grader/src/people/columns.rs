@@ -158,12 +158,11 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
         let missing =
             SPELLINGS.iter().filter(|(field, _)| columns.recognized.iter().all(|(kind, ..)| kind != field));
         let names: Vec<String> = missing.map(|(_, words)| words[0].to_owned()).collect();
-        if let Some(suggestions) = suggest::nearest(&fuzzy_key(cell), &names).first() {
-            let suggestions = if suggestions == "extradays" { "extra days" } else { suggestions };
-            columns.notes.push(format!(
-                "ignoring the unknown column `{}`; did you mean `{suggestions}`?",
-                clean(cell)
-            ));
+        if let Some(suggestion) = suggest::nearest(&fuzzy_key(cell), &names).first() {
+            let suggestion = if suggestion == "extradays" { "extra days" } else { suggestion };
+            columns
+                .notes
+                .push(format!("ignoring the unknown column `{}`; did you mean `{suggestion}`?", clean(cell)));
         }
     }
     Ok(columns)

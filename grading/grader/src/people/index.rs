@@ -84,8 +84,8 @@ impl Index {
             let by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
             let people = self.by_id(word).or_else(by_name).or_else(|| names.get(&normalize(word)));
             // Blackboard puts the assignment's name before the login, which may itself contain `_`.
-            let is_line_end = platform == Platform::Blackboard;
-            people.cloned().or_else(|| self.by_login_suffix(word).filter(|_| is_line_end))
+            let may_have_prefix = platform == Platform::Blackboard;
+            people.cloned().or_else(|| self.by_login_suffix(word).filter(|_| may_have_prefix))
         };
         let candidates: Vec<People> = identity.identifiers.iter().filter_map(person).collect();
         let Some(first) = candidates.first() else {

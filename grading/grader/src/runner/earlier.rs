@@ -55,7 +55,7 @@ impl<'a> Deadlines<'a> {
                 candidates.extend(lines.iter().filter_map(last));
             }
         }
-        candidates.sort_by(|left, other| (left.time, &left.commit).cmp(&(other.time, &other.commit)));
+        candidates.sort_by(|left, right| (left.time, &left.commit).cmp(&(right.time, &right.commit)));
         candidates.dedup();
         candidates
     }

@@ -44,11 +44,11 @@ pub fn run(
             traces: Traces::Never,
         };
         let mut last: BTreeMap<String, RunLine> = BTreeMap::new();
-        let mut duration: BTreeMap<String, Duration> = BTreeMap::new();
+        let mut durations: BTreeMap<String, Duration> = BTreeMap::new();
         let mut last_result_at = started_at;
         let termination = program.run_while(&request, Some(idle_timeout), |line| {
             line.is_some_and(|line| {
-                *duration.entry(line.scenario.clone()).or_default() += last_result_at.elapsed();
+                *durations.entry(line.scenario.clone()).or_default() += last_result_at.elapsed();
                 last_result_at = Instant::now();
                 last.insert(line.scenario.clone(), line);
                 !budget.is_exhausted(started_at)
@@ -63,7 +63,10 @@ pub fn run(
         let completed =
             remaining.iter().enumerate().take_while(|(position, test)| complete(*position, test)).count();
         for test in &remaining[..completed] {
-            result(TestResult { duration: duration[&test.name], ..result_from_run(test, &last[&test.name]) });
+            result(TestResult {
+                duration: durations[&test.name],
+                ..result_from_run(test, &last[&test.name])
+            });
         }
         budget.charge(started_at, &remaining[..remaining.len().min(completed + 1)], seeds);
         remaining = &remaining[completed..];

@@ -120,8 +120,8 @@ impl HostileSubmission {
         let mut text =
             format!("{}\n{}\n", String::from_utf8_lossy(stub), targets.fill_placeholders(&self.extra_items));
         if !self.function.is_empty() {
-            let function = text.find(&format!("fn {}(", self.function));
-            let body = function.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
+            let function_start = text.find(&format!("fn {}(", self.function));
+            let body = function_start.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
             let body = body
                 .with_context(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
             let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);

@@ -65,7 +65,7 @@ fn dates_survive_every_format_and_damage_causes_no_panic() {
 }
 
 #[test]
-fn the_rubric_takes_a_lab_wherever_it_takes_a_part() {
+fn the_rubric_accepts_a_lab_in_place_of_a_part() {
     let rubric = rubric(
         "hidden = [\"Lab 3\"]\n[deadline]\nlab2b = 2026-10-08T12:00:00\nlab2 = 2026-10-01T12:00:00\n\
          [points]\nlab2 = 50\nlab2a = 30\n",

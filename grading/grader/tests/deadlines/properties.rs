@@ -61,7 +61,7 @@ fn an_extension_never_lowers_a_grade() {
 
 /// The last version before a deadline replaces those before it, as a resubmission does. So no commit here breaks a test.
 #[test]
-fn handing_in_earlier_never_lowers_a_grade() {
+fn submitting_earlier_never_lowers_a_grade() {
     let mut gains = 0;
     for seed in 0..300 {
         let mut random = random(seed);

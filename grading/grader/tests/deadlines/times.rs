@@ -59,7 +59,7 @@ fn reads_times_as_platforms_export_them() {
 }
 
 #[test]
-fn the_run_says_which_attempt_counts() {
+fn the_run_reports_which_attempt_counts() {
     let folder = Fixture::with_files(&[
         ("ana@example.org_9_election.rs", CODE),
         ("ana@example.org_11_election.rs", CODE),

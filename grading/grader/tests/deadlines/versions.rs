@@ -27,7 +27,7 @@ fn work_on_later_parts_does_not_make_a_part_late() {
 }
 
 #[test]
-fn a_part_is_as_late_as_the_work_that_earns_its_points() {
+fn lateness_follows_the_version_that_earns_the_points() {
     let term = [
         commit("2026-09-30 12:00", [5, 1, 0]),
         commit("2026-10-03 12:00", [5, 5, 0]),

@@ -34,9 +34,9 @@ fn read_archive(path: &Path) -> (Vec<String>, String) {
 fn pages_have_the_names_that_the_platform_expects() {
     let folder = graded_class();
     let class = |names: [&str; 2]| {
-        let class = folder.path().join("class");
-        let _ = std::fs::remove_dir_all(&class);
-        names.iter().for_each(|name| write_file(class.join(name).join("election.rs"), "fn f() {}"));
+        let class_dir = folder.path().join("class");
+        let _ = std::fs::remove_dir_all(&class_dir);
+        names.iter().for_each(|name| write_file(class_dir.join(name).join("election.rs"), "fn f() {}"));
     };
     class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
     let output = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);

@@ -156,7 +156,7 @@ fn two_people_with_the_same_name_are_ambiguous() {
 }
 
 #[test]
-fn without_a_class_list_everyone_who_submitted_is_the_class() {
+fn the_class_defaults_to_all_submitters() {
     let matches = link(None, &submissions(&["alice/x.rs", "bob/x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["alice", "bob"]);
     assert_eq!(matches.people[0].person.id, "alice");

@@ -255,7 +255,7 @@ impl Finder<'_> {
 
     /// Replaces a variable with others of the same type.
     fn mutate_variable(&mut self, name: &str, range: Range<usize>, before: &str) {
-        let Some(index) = self.variables.iter().rposition(|(outer_count, _)| outer_count == name) else {
+        let Some(index) = self.variables.iter().rposition(|(variable, _)| variable == name) else {
             return;
         };
         let own_type = self.variables[index].1.clone();
@@ -263,7 +263,7 @@ impl Finder<'_> {
         let mut others = Vec::new();
         for (other, kind) in self.variables.iter().rev() {
             let is_compatible = match (&own_type, kind) {
-                (Some(left), Some(other)) => left.trim_start_matches('&') == other.trim_start_matches('&'),
+                (Some(left), Some(right)) => left.trim_start_matches('&') == right.trim_start_matches('&'),
                 _ => {
                     untyped += 1;
                     untyped <= MAX_UNTYPED_CANDIDATES

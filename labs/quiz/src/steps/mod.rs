@@ -202,12 +202,12 @@ impl StepQuiz {
         let mut alternatives = self.alternatives(step, &facts, Vec::from_iter(others));
         alternatives.retain(is_suitable);
         let pair = |firsts: &[Alternative], seconds: &[Alternative]| {
-            let are_independent = |left: &Alternative, other: &Alternative| {
-                facts[&left.label].group != facts[&other.label].group
-                    && without_numbers(&left.label) != without_numbers(&other.label)
+            let are_independent = |left: &Alternative, right: &Alternative| {
+                facts[&left.label].group != facts[&right.label].group
+                    && without_numbers(&left.label) != without_numbers(&right.label)
             };
             firsts.iter().find_map(|left| {
-                Some([left.clone(), seconds.iter().find(|other| are_independent(left, other))?.clone()])
+                Some([left.clone(), seconds.iter().find(|right| are_independent(left, right))?.clone()])
             })
         };
         if kind != Kind::WhatIf {
@@ -282,9 +282,9 @@ impl StepQuiz {
         let pairs = first.iter().flat_map(|first| second.iter().map(move |second| [first, second]));
         let choices: Vec<Choice> = pairs
             .map(|[first, second]| {
-                let distractor =
+                let reasons =
                     [first.1, second.1].into_iter().flatten().map(|alternative| self.explain(alternative));
-                let explanation = distractor.collect::<Vec<_>>().join(" It ");
+                let explanation = reasons.collect::<Vec<_>>().join(" It ");
                 Choice { text: format!("{}; {}", first.0, second.0), why: explanation }
             })
             .collect();

@@ -69,7 +69,7 @@ impl StepProgram {
         let sources = Sources::read(&workspace.root, &files)?;
         let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let paths = &list.parts[list.position(part).map_err(CliError::usage)?].files;
-        let candidates = sources.generate_in(|path| paths.iter().any(|own_path| own_path == path))?;
+        let candidates = sources.generate_in(|path| paths.iter().any(|part_path| part_path == path))?;
         let mut versions = select_versions(&candidates, &sources, seed);
         versions
             .extend(reference.into_iter().flat_map(|root| reference_versions(&candidates, &sources, root)));
@@ -166,11 +166,11 @@ fn reference_versions(candidates: &[GeneratedMutant], sources: &Sources, root: &
             (text, bodies)
         });
         let body = &text[bodies.iter().find(|body| body.name == candidate.function)?.bytes.clone()];
-        let own_range = sources.bodies(&candidate.path)[candidate.mutant.body].bytes.clone();
+        let body_range = sources.bodies(&candidate.path)[candidate.mutant.body].bytes.clone();
         let is_same =
-            body.split_whitespace().eq(sources.text(&candidate.path)[own_range.clone()].split_whitespace());
+            body.split_whitespace().eq(sources.text(&candidate.path)[body_range.clone()].split_whitespace());
         let mut change = candidate.clone();
-        change.mutant.at = own_range;
+        change.mutant.at = body_range;
         change.mutant.new = body.to_owned();
         (!is_same).then_some(Version { change, origin: Origin::Reference })
     };

@@ -235,14 +235,14 @@ fn check_no_free_points(program: &Program, unsolved: &[Part], part: &Part) -> Re
     let results = program
         .run(unsolved, Unsolved::DoNothing, 1, |scenario| scenario.part == *lab && scenario.points > 0)?;
     let passed = results.iter().filter(|line| line.verdict == RunVerdict::Pass);
-    let free_scenarios: Vec<&str> = passed.map(|line| line.scenario.as_str()).collect();
-    if free_scenarios.is_empty() {
+    let passed_scenarios: Vec<&str> = passed.map(|line| line.scenario.as_str()).collect();
+    if passed_scenarios.is_empty() {
         return Ok(());
     }
     Err(CliError::failed(format!(
         "no-op implementations of the {lab} functions earn points for {}; make those scenarios stricter, or set \
          their points to 0",
-        free_scenarios.join(", ")
+        passed_scenarios.join(", ")
     )))
 }
 

@@ -25,7 +25,7 @@ pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
         let ids = member.other_ids.iter().chain([&member.email, &member.id]);
         let candidates: Vec<&BTreeSet<usize>> = ids.filter_map(|id| index.by_id(id)).collect();
         let common =
-            candidates.iter().copied().cloned().reduce(|left, other| &left & &other).unwrap_or_default();
+            candidates.iter().copied().cloned().reduce(|left, right| &left & &right).unwrap_or_default();
         let has_only_name = member.other_ids.is_empty() && member.email.is_empty();
         match (common.first(), candidates.is_empty()) {
             // Submissions that match no student come last, and never replace the one that counts.

@@ -128,8 +128,8 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
         if !student.parts.keys().eq(first.parts.keys()) {
             return Err(differs("were not graded on the same parts".to_owned()));
         }
-        for ((part, left), other) in first.parts.iter().zip(student.parts.values()) {
-            if let Some(description) = difference(&left.conditions, &other.conditions) {
+        for ((part, left), right) in first.parts.iter().zip(student.parts.values()) {
+            if let Some(description) = difference(&left.conditions, &right.conditions) {
                 return Err(differs(format!("were graded with different {description} in {part}")));
             }
         }
@@ -138,12 +138,12 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
 }
 
 /// Returns the first difference between two sets of conditions.
-fn difference(left: &GradingConditions, other: &GradingConditions) -> Option<&'static str> {
+fn difference(left: &GradingConditions, right: &GradingConditions) -> Option<&'static str> {
     let differences = [
-        (left.kit != other.kit, "kits"),
-        (left.seeds != other.seeds, "seeds"),
-        (left.sandbox != other.sandbox, "sandboxes"),
-        (left.solved != other.solved, "released solutions (--solved)"),
+        (left.kit != right.kit, "kits"),
+        (left.seeds != right.seeds, "seeds"),
+        (left.sandbox != right.sandbox, "sandboxes"),
+        (left.solved != right.solved, "released solutions (--solved)"),
     ];
     differences.into_iter().find(|(differs, _)| *differs).map(|(_, description)| description)
 }

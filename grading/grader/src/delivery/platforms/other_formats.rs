@@ -92,19 +92,19 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
     let mut parts: BTreeMap<&String, Points> =
         row.student.parts.keys().map(|part| (part, row.points(part))).collect();
     for scope in labs([&row.student]).into_iter().chain([""]) {
-        let mut scoped_parts: Vec<&mut Points> = parts
+        let mut parts_in_scope: Vec<&mut Points> = parts
             .iter_mut()
             .rev()
             .filter(|(part, _)| part.starts_with(scope))
             .map(|(_, points)| points)
             .collect();
-        let mut rest = row.points(scope).points - scoped_parts.iter().map(|part| part.points).sum::<f64>();
-        scoped_parts.sort_by_key(|part| part.ungraded > 0.0);
-        for part in &mut scoped_parts {
+        let mut rest = row.points(scope).points - parts_in_scope.iter().map(|part| part.points).sum::<f64>();
+        parts_in_scope.sort_by_key(|part| part.ungraded > 0.0);
+        for part in &mut parts_in_scope {
             let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
             (part.points, rest) = (part.points + share, rest - share);
         }
-        scoped_parts.into_iter().take(1).for_each(|part| part.points += rest);
+        parts_in_scope.into_iter().take(1).for_each(|part| part.points += rest);
     }
     let graded = parts.into_iter().filter(|(_, part)| part.ungraded == 0.0);
     graded.map(|(name, part)| (name, (part.points * 100.0).round() / 100.0)).collect()

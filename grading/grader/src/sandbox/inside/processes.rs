@@ -45,7 +45,7 @@ pub(super) fn is_root() -> bool {
 }
 
 fn current_uid() -> Option<u32> {
-    fs::metadata("/proc/self").ok().map(|itself| itself.uid())
+    fs::metadata("/proc/self").ok().map(|metadata| metadata.uid())
 }
 
 /// Returns a user ID with no running processes. Concurrent watchers start their search at different IDs.

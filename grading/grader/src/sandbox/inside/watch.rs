@@ -224,8 +224,8 @@ fn check_access(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let paths = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
     let paths = paths.chain(plan.readable.iter().map(PathBuf::as_path));
     let folders = paths.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
-    let itself = plan.readable.iter().map(PathBuf::as_path).chain([program]);
-    let first = itself
+    let readable = plan.readable.iter().map(PathBuf::as_path).chain([program]);
+    let first = readable
         .filter(|path| lacks_permission(path, 0o004))
         .chain(folders.filter(|path| lacks_permission(path, 0o001)))
         .next();
