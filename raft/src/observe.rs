@@ -349,13 +349,14 @@ impl Observer {
         let last = step.after.commit_index.min(step.log.last_index());
         // A leader that has been removed commits its own removal and steps down in the same step.
         let Step { before, after, .. } = step;
-        let led = [before, after].iter().any(|state| (state.role, state.term) == (Role::Leader, after.term));
+        let was_leader =
+            [before, after].iter().any(|state| (state.role, state.term) == (Role::Leader, after.term));
         for index in step.before.commit_index.saturating_add(1)..=last {
             let Some(entry) = step.log.entry(index) else { continue };
             let term = step.after.term;
             let entry_term = entry.term;
             let operation = operation(entry);
-            record(if led {
+            record(if was_leader {
                 Event::CoordCommit { term, index, entry_term, operation }
             } else {
                 Event::ServerCommit { term, index, entry_term, operation }

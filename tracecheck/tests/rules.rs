@@ -84,9 +84,9 @@ fn failing_traces_violate_only_their_own_rule() {
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let verdicts = judge(&script, Some(rule));
         assert!(verdicts.get(rule).is_none(), "{rule} was judged although it is disabled");
-        let is_distinct =
+        let is_unexpected =
             |violation: &&tracecheck::Violation| !OVERLAPPING_RULES.contains(&(rule, violation.rule.id));
-        let others: Vec<String> = verdicts.failed().filter(is_distinct).map(ToString::to_string).collect();
+        let others: Vec<String> = verdicts.failed().filter(is_unexpected).map(ToString::to_string).collect();
         assert!(others.is_empty(), "{rule}, {name}: also {others:?}");
     }
 }

@@ -59,7 +59,7 @@ impl<W: Write> Writer<W> {
 /// # Errors
 /// Returns an error if the file cannot be read, is not a backup, or is truncated or modified.
 pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
-    let invalid = |subject: &str| io::Error::new(io::ErrorKind::InvalidData, subject.to_owned());
+    let invalid = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
     let mut title = [0; TITLE.len()];
     let length = file.seek(SeekFrom::End(0))?;
     file.seek(SeekFrom::Start(0))?;

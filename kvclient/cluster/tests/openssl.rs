@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 fn main() -> ExitCode {
     testkit::run(testkit::tests![
-        a_companys_ca_issues_and_renews_with_a_key_in_any_form,
+        an_external_ca_issues_and_renews_with_a_key_in_any_format,
         a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing
     ])
 }
@@ -44,7 +44,7 @@ fn external_ca_folder(create_key: &str, extension: &str) -> TempDir {
 
 const SEC1: &str = "ecparam -genkey -name secp384r1 -out FILE";
 
-fn a_companys_ca_issues_and_renews_with_a_key_in_any_form() {
+fn an_external_ca_issues_and_renews_with_a_key_in_any_format() {
     for create_key in ["genrsa -traditional -out FILE 2048", SEC1, "genpkey -algorithm ed25519 -out FILE"] {
         let folder = external_ca_folder(create_key, "");
         let year = current_year();

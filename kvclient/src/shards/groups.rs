@@ -52,9 +52,12 @@ impl Groups {
     async fn send_once(&self, server: Server, command: &Command) -> Option<Reply> {
         let host = &self.network.host;
         let shard = command.shard;
-        let subject = variant_name(&command.step);
-        let stamp =
-            host.recorder().record(Event::ShardSend { to: server.into(), shard, what: subject }, None, None);
+        let step_name = variant_name(&command.step);
+        let stamp = host.recorder().record(
+            Event::ShardSend { to: server.into(), shard, what: step_name },
+            None,
+            None,
+        );
         let end = self.network.connect(server, GROUP_SERVICE);
         let call = end.call_stamped(Some(stamp), GroupRpcRequest::Command { command: command.clone() });
         let (cause, GroupRpcResponse::Command(reply)) =

@@ -178,24 +178,25 @@ pub(crate) fn run(
     let mut ticker = Ticker::new(interrupted);
     wait_until_ready(&mut testbed, started_at, &mut ticker)?;
 
-    let time_zero = Instant::now();
+    let schedule_start = Instant::now();
     clients.phase.send_replace(Phase::Work);
     let initial_memory: Vec<u64> =
         testbed.servers.iter().map(|server| server.memory().unwrap_or(0)).collect();
     let planned = schedule(plan.seed, plan.time, plan.servers, &plan.faults);
-    let (injected, skipped) = run_schedule(&mut testbed, &planned, time_zero, &mut ticker, &mut on_fault)?;
+    let (injected, skipped) =
+        run_schedule(&mut testbed, &planned, schedule_start, &mut ticker, &mut on_fault)?;
 
     let mut min_memory = initial_memory.clone();
     let (mut recorded, final_state, mut disaster) = match testbed.majority_lost_at {
         None => {
-            let until = time_zero + plan.time;
+            let until = schedule_start + plan.time;
             let (recorded, final_state) =
                 wait_for_recovery(clients, &mut testbed, &mut ticker, until, &mut min_memory)?;
             (recorded, Ok(final_state), None)
         }
         Some(lost_at) => {
             let (recorded, _) = clients.end(Phase::Abandon, &mut testbed, &mut ticker)?;
-            let mut disaster = Disaster::new((lost_at - time_zero).as_nanos() as u64);
+            let mut disaster = Disaster::new((lost_at - schedule_start).as_nanos() as u64);
             let final_state = match disaster.recover(&mut testbed, &mut ticker)? {
                 Err(error) => Err(error),
                 Ok(name) => {
@@ -222,7 +223,7 @@ pub(crate) fn run(
     };
     let log_after = disaster.as_mut().and_then(|disaster| disaster.log_after.as_mut());
     for log in log_after.into_iter().chain([&mut recorded]) {
-        log.move_origin(time_zero - started_at);
+        log.move_origin(schedule_start - started_at);
     }
     let memory = initial_memory.into_iter().zip(min_memory).zip(testbed.names());
     let memory = memory.map(|((initial, min), name)| (name, initial, min)).collect();
@@ -344,7 +345,7 @@ fn wait_for_recovery(
 fn run_schedule(
     testbed: &mut Testbed,
     planned: &[PlannedFault],
-    time_zero: Instant,
+    schedule_start: Instant,
     ticker: &mut Ticker<'_>,
     on_fault: &mut impl FnMut(Duration, &str, u64),
 ) -> Result<(Vec<InjectedFault>, usize), RunError> {
@@ -354,7 +355,7 @@ fn run_schedule(
     let mut start_times: Vec<(usize, Duration)> = Vec::new();
     while next < planned.len() || !testbed.active.is_empty() {
         ticker.next()?;
-        let now = time_zero.elapsed();
+        let now = schedule_start.elapsed();
         let now_ms = now.as_millis() as u64;
         testbed.supervise(now_ms)?;
         let expired = testbed.active.iter().filter(|active| active.planned.ends_ms() <= now_ms).cloned();
@@ -368,7 +369,7 @@ fn run_schedule(
                 kind: active.planned.kind,
                 text: active.text,
                 from,
-                to: time_zero.elapsed(),
+                to: schedule_start.elapsed(),
             });
         }
         while let Some(fault) = planned.get(next).filter(|fault| fault.at_ms <= now_ms) {

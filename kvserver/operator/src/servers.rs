@@ -54,12 +54,12 @@ impl Servers {
             members.map(|member| member.server).collect()
         };
         let voters = members(true);
-        let follows = |voter: &&Server| {
+        let is_following = |voter: &&Server| {
             let status = self.statuses.get(voter);
             status.is_some_and(|status| status.leader == Some(latest.server) && status.term == latest.term)
         };
         let has_majority =
-            latest.role == Role::Leader && voters.iter().filter(follows).count() * 2 > voters.len();
+            latest.role == Role::Leader && voters.iter().filter(is_following).count() * 2 > voters.len();
         Some(ClusterState {
             leader: has_majority.then_some(latest.server),
             learners: members(false),

@@ -89,8 +89,8 @@ impl Store {
 
     /// Returns the current pairs in key order, starting at `from`.
     pub fn pairs(&self, from: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Bytes)> + '_ {
-        let all = self.keys.range::<[u8], _>((from, Bound::Unbounded));
-        all.filter_map(|(key, versions)| Some((key, versions.last().value.as_ref()?)))
+        let entries = self.keys.range::<[u8], _>((from, Bound::Unbounded));
+        entries.filter_map(|(key, versions)| Some((key, versions.last().value.as_ref()?)))
     }
 
     /// Returns the current value of a key.

@@ -134,11 +134,11 @@ impl Cluster {
     fn agreed_coordinator(&self, candidates: &[Server]) -> Option<Server> {
         let coordinator = self.coordinator_among(candidates)?;
         let term = self.server(coordinator)?.raft().state().term;
-        let knows = |server: &Server| {
+        let knows_coordinator = |server: &Server| {
             let state = self.server(*server).map(|server| server.raft().state());
             state.is_some_and(|state| state.term == term && state.leader_id == Some(coordinator))
         };
-        candidates.iter().all(knows).then_some(coordinator)
+        candidates.iter().all(knows_coordinator).then_some(coordinator)
     }
 
     /// Waits until these servers agree on one of them as the coordinator.

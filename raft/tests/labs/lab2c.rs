@@ -122,14 +122,14 @@ fn laggard(seed: u64) -> Run {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        let (laggard, other) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
-        cluster.isolate(laggard);
+        let (lagging, other) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
+        cluster.isolate(lagging);
         cluster.agree(b"2", &[leader, other]).await?;
         cluster.crash(leader);
         cluster.crash(other);
-        cluster.rejoin(laggard);
+        cluster.rejoin(lagging);
         cluster.start_server(leader);
-        cluster.agree(b"3", &[leader, laggard]).await?;
+        cluster.agree(b"3", &[leader, lagging]).await?;
         cluster.start_server(other);
         cluster.agree(b"4", &servers).await?;
         cluster.await_convergence(&servers, 2_000).await

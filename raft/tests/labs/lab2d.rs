@@ -190,7 +190,7 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     let isolated = cluster.others(&[leader])[0];
     let rest = cluster.others(&[isolated]);
     let delay = |ms| {
-        for (from, to) in rest.iter().flat_map(|local| [(*local, isolated), (isolated, *local)]) {
+        for (from, to) in rest.iter().flat_map(|server| [(*server, isolated), (isolated, *server)]) {
             cluster.sim.link(from.into(), to.into(), |link| *link = Link::reliable().with_fixed_delay(ms));
         }
     };

@@ -66,7 +66,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              transfer leadership to a server that is not a voter.", requests::refused),
         scenario("lab4a_14_transfer_to_any", 3, "thesis §3.10", &["E4"],
             "A leader picks its own successor for a leadership transfer while one follower is down: it chooses the \
-             follower that is running. Commands that waited for a failed transfer survive a crash.", requests::to_anybody),
+             follower that is running. Commands that waited for a failed transfer survive a crash.",
+            requests::transfer_to_any),
         scenario("lab4a_15_duplicate_messages", 3, "thesis §3.10", &["E4"],
             "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
              stable leader.", requests::repeated),
@@ -82,7 +83,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              voters are needed too.", requests::reads),
         scenario("lab4a_20_shrink_to_one", 1, "§6", &["M1", "M3"],
             "A cluster shrinks from three servers to one, which restarts alone and becomes leader; then the others \
-             rejoin.", requests::last_one),
+             rejoin.", requests::shrink_to_one),
         scenario("lab4a_21_new_leaders", 1, "thesis §3.10", &["M1", "E4"],
             "The members of a three-server cluster are replaced, and leadership is transferred to each of \
              the new ones. In a joint configuration, one of the two majorities alone decides nothing.", joining::new_leaders),
@@ -136,8 +137,8 @@ fn remove(seed: u64) -> Run {
         let victim = cluster.others(&[leader])[0];
         let rest = cluster.others(&[victim]);
         cluster.change(&servers, voters_only(rest.iter().copied())).await?;
-        let led = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&rest, led, 10_000).await?;
+        let elected = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
+        cluster.hold_leader(&rest, elected, 10_000).await?;
         cluster.agree(b"without it", &rest).await
     })
 }

@@ -58,8 +58,8 @@ impl Cluster {
                 waited += POLL_MS;
             }
         }
-        let has_command = |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
-        let missing: Vec<Server> = servers.iter().filter(has_command).copied().collect();
+        let is_missing_command = |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
+        let missing: Vec<Server> = servers.iter().filter(is_missing_command).copied().collect();
         Err(unmet(
             "§5.3",
             format!(

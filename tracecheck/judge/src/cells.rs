@@ -36,14 +36,14 @@ pub fn pad(text: &str, width: usize) -> String {
 /// line.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    let mut capacity = 0;
+    let mut remaining_width = 0;
     for mut word in text.split_whitespace() {
         let size = self::width(word);
-        let fits = capacity > size && !lines.is_empty();
+        let fits = remaining_width > size && !lines.is_empty();
         if let Some(line) = lines.last_mut().filter(|_| fits) {
             line.push(' ');
             line.push_str(word);
-            capacity -= size + 1;
+            remaining_width -= size + 1;
             continue;
         }
         while !word.is_empty() {
@@ -52,7 +52,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
                 // The next character is wider than the line.
                 (part, rest) = word.split_at(word.chars().next().map_or(0, char::len_utf8));
             }
-            capacity = width.saturating_sub(self::width(part));
+            remaining_width = width.saturating_sub(self::width(part));
             lines.push(part.to_owned());
             word = rest;
         }

@@ -15,9 +15,12 @@ fn judge(text: &str, options: &[&str]) -> (i32, Value) {
 /// Judges each history, and asserts the expected exit code and message.
 fn assert_verdicts(cases: &[(&str, i32, &str)]) {
     for (text, code, expected_message) in cases {
-        let (observed, report) = judge(text, &[]);
+        let (exit_code, report) = judge(text, &[]);
         let message = report["sentence"].as_str().expect("a sentence");
-        assert!(observed == *code && message.contains(expected_message), "{text}\nexit {observed}: {report}");
+        assert!(
+            exit_code == *code && message.contains(expected_message),
+            "{text}\nexit {exit_code}: {report}"
+        );
     }
 }
 

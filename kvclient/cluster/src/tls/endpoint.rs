@@ -335,21 +335,21 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
     let expiry = expiry_times(&chain, &authorities)
         .map_err(|error| unusable(&files.certificate, error.to_string()))?;
     let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
-    let certificate = |error: rustls::Error| {
+    let certificate_error = |error: rustls::Error| {
         let other_key = matches!(error, rustls::Error::InconsistentKeys(_));
         let mismatch = || format!("the certificate does not match the key in {}", files.key.display());
         unusable(&files.certificate, if other_key { mismatch() } else { error.to_string() })
     };
 
     let client_config =
-        client_config.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(certificate)?;
+        client_config.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(certificate_error)?;
     let server_config = |verifier| {
         ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .and_then(|config| {
                 config.with_client_cert_verifier(verifier).with_single_cert(chain.clone(), key.clone_key())
             })
-            .map_err(certificate)
+            .map_err(certificate_error)
     };
     let acceptors =
         [server_config(verifier.for_clients.clone())?, server_config(verifier.for_optional_clients.clone())?];

@@ -150,7 +150,7 @@ fn users_and_roles() {
     share(
         start_three(|_| {}),
         &[
-            users::clients_that_have_a_password_go_on_when_authentication_is_enabled,
+            users::clients_with_a_password_continue_when_authentication_is_enabled,
             users::every_name_that_is_accepted_can_log_in,
             users::users_get_what_their_roles_allow,
         ],

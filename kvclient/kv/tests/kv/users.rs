@@ -68,7 +68,7 @@ pub(crate) fn users_get_what_their_roles_allow(cluster: &mut Cluster) {
     assert_eq!(kv(cluster, "--user ann:pw get web/a", "").0, 2);
 }
 
-pub(crate) fn clients_that_have_a_password_go_on_when_authentication_is_enabled(cluster: &mut Cluster) {
+pub(crate) fn clients_with_a_password_continue_when_authentication_is_enabled(cluster: &mut Cluster) {
     let login = ["--user", "root:secret"];
     let mut watch = cluster.start_kv(&[&login[..], &["watch", "price", "--rev", "1"]].concat());
     let mut leader = cluster.start_kv(&[&login[..], &["elect", "boss", "ann", "--ttl", "60"]].concat());

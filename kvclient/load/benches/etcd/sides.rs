@@ -330,14 +330,14 @@ impl Side for EtcdCluster {
             let name = format!("m{at}");
             let data = folder.join(format!("m{at}")).display().to_string();
             let peer = url(&peers[at]);
-            let client = url(&clients[at]);
+            let client_url = url(&clients[at]);
             let options = [
                 ["--name", &name],
                 ["--data-dir", &data],
                 ["--listen-peer-urls", &peer],
                 ["--initial-advertise-peer-urls", &peer],
-                ["--listen-client-urls", &client],
-                ["--advertise-client-urls", &client],
+                ["--listen-client-urls", &client_url],
+                ["--advertise-client-urls", &client_url],
                 ["--initial-cluster", &members.join(",")],
                 ["--quota-backend-bytes", "8589934592"],
                 ["--log-level", "error"],

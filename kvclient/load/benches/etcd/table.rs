@@ -69,8 +69,8 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
             &show(other.map(|other| rate / other.0), 1),
             &show(our_cpu, 1),
             &show(their_cpu, 1),
-            &their_cpu.zip(our_cpu).map_or_else(String::new, |(etcd_rate, raftlab_rate)| {
-                format!("1/{:.1}", etcd_rate / raftlab_rate)
+            &their_cpu.zip(our_cpu).map_or_else(String::new, |(etcd_cpu, raftlab_cpu)| {
+                format!("1/{:.1}", etcd_cpu / raftlab_cpu)
             }),
             &format!("{p99_ms:.2}"),
             &show(other.map(|other| other.1), 2),

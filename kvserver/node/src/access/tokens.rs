@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_outlives_its_hour_only_while_it_is_used() {
+    fn a_token_lasts_beyond_an_hour_only_while_it_is_used() {
         let auth = with_key("key");
         let minutes = |count: u64| Duration::from_secs(60 * count);
         let Secret(token) = issue(&auth, &ann(), minutes(0));

@@ -197,8 +197,11 @@ impl Issuer {
                 }
                 // A token would hand out the new key to somebody whom the old CA let in.
                 let now = unix_time().as_secs();
-                self.update_latest(|all| {
-                    all.invitations.values_mut().for_each(|token| token.expiry = token.expiry.min(now));
+                self.update_latest(|announcements| {
+                    announcements
+                        .invitations
+                        .values_mut()
+                        .for_each(|token| token.expiry = token.expiry.min(now));
                     Ok(())
                 })
                 .await?;

@@ -22,7 +22,7 @@ impl ServerContext {
     /// Reports as JSON whether the cluster is accepting requests. With `serializable=true`, reports whether this server
     /// can serve reads from its local data; `exclude=NOSPACE` ignores that alarm.
     pub(crate) async fn health(&self, query: &str) -> (StatusCode, String) {
-        let has_parameter = |name, value| values(query, name).any(|given| given == value);
+        let has_parameter = |name, value| values(query, name).any(|actual| actual == value);
         let problem = if !has_parameter("exclude", "NOSPACE") && !self.session.full_disks().await.is_empty() {
             Some("ALARM NOSPACE".to_owned())
         } else if has_parameter("serializable", "true") {

@@ -421,9 +421,9 @@ impl Members {
                     *failures.entry(*voter).or_default() += 1;
                 }
             }
-            let most_absent =
+            let longest_absent =
                 failures.iter().max_by_key(|(_, count)| **count).map(|(server, count)| (*server, *count));
-            if let Some((server, MAX_FAILED_CHECKS..)) = most_absent
+            if let Some((server, MAX_FAILED_CHECKS..)) = longest_absent
                 && members.voters().len() > size
                 && !members.is_joint()
             {

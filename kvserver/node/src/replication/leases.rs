@@ -220,7 +220,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     pub async fn renew(&self, leases: Vec<LeaseId>, deadline: Duration) -> Result<Vec<i64>, RequestError> {
         self.ask_leader(deadline, async |leader| match leader {
             None => self.renew_as_leader(&leases).await,
-            Some(deadline) => StoreRpcClient::from(deadline)
+            Some(end) => StoreRpcClient::from(end)
                 .renew(context(), leases.clone())
                 .await
                 .unwrap_or(Err(NotAccepted::Unknown)),
@@ -239,7 +239,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     ) -> Result<Option<(i64, i64)>, RequestError> {
         self.ask_leader(deadline, async |leader| match leader {
             None => self.remaining_as_leader(lease).await,
-            Some(deadline) => StoreRpcClient::from(deadline)
+            Some(end) => StoreRpcClient::from(end)
                 .remaining(context(), lease)
                 .await
                 .unwrap_or(Err(NotAccepted::Unknown)),

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn revisions_are_kept_for_their_age_and_little_longer() {
+    fn revisions_are_compacted_soon_after_their_maximum_age() {
         for age in [5, 100] {
             let mut timeline = Timeline::default();
             // One revision per second.

@@ -41,9 +41,9 @@ impl Origin {
         for line in text.lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
             let parsed = match &fields[..] {
-                ["file", name, inode, born] => {
-                    inode.parse().ok().zip(born.parse().ok()).map(|(inode, born)| {
-                        origin.files.push(((*name).to_owned(), FileId { inode, born }));
+                ["file", name, inode, birth_time] => {
+                    inode.parse().ok().zip(birth_time.parse().ok()).map(|(inode, birth_time)| {
+                        origin.files.push(((*name).to_owned(), FileId { inode, born: birth_time }));
                     })
                 }
                 ["start", start, nonce] => {

@@ -134,8 +134,8 @@ impl Situation<'_> {
     fn start_servers(&self) -> Option<Step> {
         let newcomer = self.record.newcomer;
         let server = self.record.volumes.keys().copied().find(|server| {
-            let belongs = self.cluster.leader.is_none() || !self.has_left(*server);
-            belongs
+            let is_in_cluster = self.cluster.leader.is_none() || !self.has_left(*server);
+            is_in_cluster
                 && self.has_volume(*server)
                 && self.pod(*server).is_none()
                 && !self.observed.refused.contains(server)

@@ -105,7 +105,7 @@ fn recreated_pods_keep_their_image_until_their_turn() {
 }
 
 #[test]
-fn a_refused_object_holds_back_nothing_else() {
+fn a_refused_object_blocks_nothing_else() {
     explore(3, 1, Disruptions { refusals: 1, evictions: 1, ..Disruptions::default() });
     explore(1, 1, Disruptions { refusals: 1, ..changes(&[Spec::new(2, 1)]) });
     let oversized = Spec { is_oversized: true, ..Spec::new(3, 0) };

@@ -62,7 +62,7 @@ fn each_refusal_is_reported_with_its_remedy_until_it_ends() {
 }
 
 #[test]
-fn objects_of_others_are_named_and_left_alone() {
+fn foreign_objects_are_reported_and_left_unchanged() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 1 }));
         let foreign =

@@ -146,7 +146,7 @@ impl Reader {
     fn server(&mut self, yaml: YamlNode) -> Option<String> {
         let line = yaml.line;
         let field_index =
-            |name: &str| NODE_FIELDS.iter().position(|field_index| normalize(field_index) == normalize(name));
+            |name: &str| NODE_FIELDS.iter().position(|field| normalize(field) == normalize(name));
         let mut fields = match yaml.value {
             YamlValue::Text(text) => return Some(text),
             YamlValue::Map(fields) => fields,

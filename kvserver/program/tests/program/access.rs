@@ -283,7 +283,7 @@ fn every_request_needs_its_permission(server: &GuardedServer) {
 }
 
 #[test]
-fn the_walk_leaves_out_no_route_or_call() {
+fn the_access_tables_cover_every_route_and_call() {
     let find_between = |source: &'static str, marker, end| {
         source.split(marker).skip(1).filter_map(move |rest: &str| Some(rest.split_once(end)?.0))
     };

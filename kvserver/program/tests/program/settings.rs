@@ -245,8 +245,8 @@ fn check_refuses_what_run_refuses() {
         (code, stderr)
     };
     // No other program can use this port during the test.
-    let used_address = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let used_address = used_address.local_addr().expect("the socket is bound");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let used_address = listener.local_addr().expect("the socket is bound");
     let node = format!("--cluster-nodes=s1={used_address}");
     let http = format!("--api-listen={used_address}");
     let free = ["--cluster-nodes=s1=127.0.0.1:0", "--api-listen=127.0.0.1:0"];

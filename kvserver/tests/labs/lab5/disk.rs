@@ -268,15 +268,11 @@ impl RecoveryResult {
     /// Resumes the log as a restarted server would.
     pub(super) fn resume(&self, image: &CrashImage) -> Result<SimulatedLog, Expectation> {
         SimulatedLog::resume(image, &self.tail, false).map_err(|error| {
-            let sentence = format!(
+            let message = format!(
                 "Recovery ends the log in segment {}, where the server cannot resume writing: {error}.",
                 self.tail.segment
             );
-            wrong_data_failure(
-                image,
-                sentence,
-                "The log should end in the segment that holds its last batch.",
-            )
+            wrong_data_failure(image, message, "The log should end in the segment that holds its last batch.")
         })
     }
 
@@ -345,13 +341,13 @@ impl RecoveryResult {
 }
 
 /// Builds the failure for a recovery that loses data, or returns data that it should ignore.
-fn wrong_data_failure(image: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
-    rejected_log_failure(image, sentence, expected).losing_data()
+fn wrong_data_failure(image: &CrashImage, message: String, expected: impl Into<String>) -> Expectation {
+    rejected_log_failure(image, message, expected).losing_data()
 }
 
 /// Builds the failure for a recovery that rejects a valid log, which would keep the server from starting.
-fn rejected_log_failure(image: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
-    unmet(SOURCE, sentence, format!("{} {}", expected.into(), describe_disk(image)), Vec::new())
+fn rejected_log_failure(image: &CrashImage, message: String, expected: impl Into<String>) -> Expectation {
+    unmet(SOURCE, message, format!("{} {}", expected.into(), describe_disk(image)), Vec::new())
 }
 
 /// Returns the batch if it is intact on this disk.

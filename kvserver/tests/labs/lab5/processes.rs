@@ -40,8 +40,8 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
     match result {
         Ok(()) => Ok(()),
         Err(TestError::Failed(what)) => anyhow::bail!(what),
-        Err(TestError::NotJudged(why)) => {
-            eprintln!("{name} was not judged: {}", why.trim_end());
+        Err(TestError::NotJudged(reason)) => {
+            eprintln!("{name} was not judged: {}", reason.trim_end());
             Ok(())
         }
     }

@@ -112,7 +112,7 @@ impl World {
                  change of another controller.",
             ));
         }
-        let (sentence, expected) = match (&layout.next, task.change()) {
+        let (message, expected) = match (&layout.next, task.change()) {
             (Some(next), _) if next.number <= pending || (is_done(next) && !was_done) => (
                 format!(
                     "Controller {controller} returned before the change to configuration {} was complete: {}.",
@@ -135,7 +135,7 @@ impl World {
             ),
             _ => return Ok(()),
         };
-        Err(unmet_design(sentence, expected))
+        Err(unmet_design(message, expected))
     }
 
     /// Whether a configuration from number `since` on contained the change, although the current one does not.

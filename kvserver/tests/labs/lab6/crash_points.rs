@@ -49,10 +49,10 @@ pub(super) fn explore(seed: u64) -> Run {
             return run;
         }
         if seen.len() > MAX_POINTS {
-            let sentence = format!("The controller has more than {MAX_POINTS} points at which it can stop.");
+            let message = format!("The controller has more than {MAX_POINTS} points at which it can stop.");
             let expected =
                 "It should move a shard with at most nine different commands, so that all can be checked.";
-            return Run { ending: Ending::Expectation(unmet_design(sentence, expected)), ..run };
+            return Run { ending: Ending::Expectation(unmet_design(message, expected)), ..run };
         }
     }
 }

@@ -89,9 +89,9 @@ pub(super) fn check_assignment(
 ) -> ScenarioResult {
     let Some((flaw, expected)) = check(old, groups, new) else { return Ok(()) };
     let [before, after] = [old, new].map(|config| names(&config.owners));
-    let sentence =
+    let message =
         format!("For the groups {}, the owners change from {before} to {after}: {flaw}.", names(groups));
-    Err(unmet_design(sentence, expected))
+    Err(unmet_design(message, expected))
 }
 
 pub(super) fn names<'a>(groups: impl IntoIterator<Item = &'a GroupId>) -> String {
@@ -189,10 +189,10 @@ fn one_group(seed: u64) -> Run {
         client.run(get(0)).await?;
         if world.sim.now() - start >= pause {
             let (operation, witnesses) = world.observer.borrow().operation(client.node());
-            let sentence =
+            let message =
                 format!("{operation} took longer than `patience.pause`, although its layout was up to date.");
             let expected = "The client should pause only after an attempt has failed.";
-            return Err(unmet(DESIGN, sentence, expected, witnesses));
+            return Err(unmet(DESIGN, message, expected, witnesses));
         }
         client.stop();
         let mut client = world.client();

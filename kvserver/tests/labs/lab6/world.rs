@@ -237,8 +237,8 @@ impl World {
     pub(super) async fn await_leader(&self, group: GroupId) -> Result<Server, Expectation> {
         self.wait_until(10_000, || self.leader(group).is_some()).await;
         self.leader(group).ok_or_else(|| {
-            let sentence = format!("{group} did not elect a leader within 10 s.");
-            unmet("§5.2", sentence, "Its servers are running, so they should elect one.", Vec::new())
+            let message = format!("{group} did not elect a leader within 10 s.");
+            unmet("§5.2", message, "Its servers are running, so they should elect one.", Vec::new())
         })
     }
 
@@ -285,8 +285,8 @@ impl World {
             }
             client.stop();
             if !self.wait_until(1_000, is_saved).await {
-                let sentence = format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
-                return Err(unmet_design(sentence, "Your lab 3B code should take one."));
+                let message = format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
+                return Err(unmet_design(message, "Your lab 3B code should take one."));
             }
             self.crash_group(group);
             self.start_group(group);

@@ -77,7 +77,7 @@ fn time_is_real() {
 }
 
 #[test]
-fn select_draws_by_itself_and_channels_work() {
+fn select_uses_its_own_randomness_and_channels_work() {
     run_on_real_tokio(async {
         let mut winners = [false; 2];
         // One of two branches wins each time. The probability that either branch never wins is 2^-199.
@@ -101,7 +101,7 @@ fn select_draws_by_itself_and_channels_work() {
         let barrier = Rc::new(Barrier::new(2));
         let other = barrier.clone();
         let is_leader = tokio::spawn(async move { other.wait().await.is_leader() });
-        let local = barrier.wait().await.is_leader();
-        assert_ne!(is_leader.await.expect("the task completes"), local);
+        let is_main_leader = barrier.wait().await.is_leader();
+        assert_ne!(is_leader.await.expect("the task completes"), is_main_leader);
     });
 }

@@ -289,9 +289,9 @@ impl Change<'_> {
     /// Checks that committed entries are durable on a quorum.
     fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, _) in history.committed() {
-            let has_entry =
+            let holder_of =
                 |(server, view): (Server, &View)| view.durable.has(index, entry).then_some(server);
-            let holders: BTreeSet<Server> = self.all().filter_map(has_entry).collect();
+            let holders: BTreeSet<Server> = self.all().filter_map(holder_of).collect();
             if !self.now().electorate.is_quorum(&holders) {
                 let names: Vec<String> = holders.iter().map(Server::to_string).collect();
                 let names = if names.is_empty() { "no server".to_owned() } else { names.join(" and ") };

@@ -30,7 +30,7 @@ use std::process::Command;
 pub(crate) type Test = fn() -> anyhow::Result<()>;
 
 pub(crate) fn tests() -> Vec<ExtraTest> {
-    let own: &[(&str, Test)] = &[
+    let kit_tests: &[(&str, Test)] = &[
         ("effects_wait_for_earlier_writes", effects_wait_for_earlier_writes),
         ("wrong_deliveries_are_detected", wrong_deliveries_are_detected),
         ("a_crash_between_snapshot_and_compaction", a_crash_between_snapshot_and_compaction),
@@ -48,16 +48,16 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("a_removed_leader_completes_its_change", leaving::a_removed_leader_completes_its_change),
         ("a_released_data_directory_opens", released::data_directory_opens),
     ];
-    let named = |prefix: &'static str, tests: &'static [(&str, Test)]| {
+    let with_prefix = |prefix: &'static str, tests: &'static [(&str, Test)]| {
         tests.iter().map(move |(name, test)| extra_test(format!("{prefix}{name}"), *test))
     };
     let mut tests = golden::tests(&crate::scenarios());
-    tests.extend(named("kit_", own));
-    tests.extend(named("kit_", attacks::TESTS));
+    tests.extend(with_prefix("kit_", kit_tests));
+    tests.extend(with_prefix("kit_", attacks::TESTS));
     tests.extend(idle::tests());
-    tests.extend(named("kit_", scripts::TESTS));
-    tests.extend(named("kit_step_", step::TESTS));
-    tests.extend(named("kit_explore_", crate::explore::kit::TESTS));
+    tests.extend(with_prefix("kit_", scripts::TESTS));
+    tests.extend(with_prefix("kit_step_", step::TESTS));
+    tests.extend(with_prefix("kit_explore_", crate::explore::kit::TESTS));
     tests
 }
 
@@ -311,12 +311,16 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
     for scenario in crate::scenarios() {
         let seed = if scenario.seeded { 7 } else { 0 };
         let run = (scenario.run)(seed);
-        let mut local = Vec::new();
-        write_header(&run.header, &mut local);
-        run.records.iter().for_each(|record| write_record(record, &mut local));
+        let mut own_trace = Vec::new();
+        write_header(&run.header, &mut own_trace);
+        run.records.iter().for_each(|record| write_record(record, &mut own_trace));
         let file = folder.join(format!("{}-{seed}.jsonl", scenario.name));
         let content = std::fs::read(&file).with_context(|| format!("{}", file.display()))?;
-        ensure!(local == content, "{}, seed {seed}: two processes produced different traces", scenario.name);
+        ensure!(
+            own_trace == content,
+            "{}, seed {seed}: two processes produced different traces",
+            scenario.name
+        );
         compared += 1;
     }
     std::fs::remove_dir_all(&folder)?;

@@ -107,8 +107,8 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
     };
     simulate(seed, setup, async |cluster| {
         let initial = voters(1..=3);
-        for local in &initial {
-            for (from, to) in [(*local, Server(4)), (Server(4), *local)] {
+        for voter in &initial {
+            for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {
                 cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 20_000_000..=20_000_000);
             }
         }
@@ -246,8 +246,8 @@ pub(super) fn leaves_unheard(seed: u64) -> Run {
 pub(super) fn never_quick(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_25_very_slow_new_server", 3, 4), async |cluster| {
         let initial = voters(1..=3);
-        for local in &initial {
-            for (from, to) in [(*local, Server(4)), (Server(4), *local)] {
+        for voter in &initial {
+            for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {
                 cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 400_000_000..=450_000_000);
             }
         }

@@ -113,7 +113,7 @@ pub(super) fn refused(seed: u64) -> Run {
     })
 }
 
-pub(super) fn to_anybody(seed: u64) -> Run {
+pub(super) fn transfer_to_any(seed: u64) -> Run {
     let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_14_transfer_to_any", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
@@ -160,8 +160,8 @@ pub(super) fn repeated(seed: u64) -> Run {
             let to = Server(1 + (leader.0 + round % 2) % 3);
             // The transfer may fail because messages arrive too late. The old leader then remains the leader.
             let _ = cluster.transfer_at(leader, to).await?;
-            let led = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-            cluster.hold_leader(&servers, led, 300).await?;
+            let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+            cluster.hold_leader(&servers, elected, 300).await?;
         }
         cluster.agree(b"after", &servers).await
     })
@@ -217,8 +217,8 @@ pub(super) fn far_away(seed: u64) -> Run {
         let new = voters(3..=5);
         cluster.agree(b"after", &new).await?;
         cluster.await_convergence(&new, MAX_ELECTION_MS).await?;
-        let led = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&new, led, 3_000).await?;
+        let elected = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
+        cluster.hold_leader(&new, elected, 3_000).await?;
         check_no_leader_among(&cluster, voters(1..=2))?;
         bad_timing::always_one_entry_behind(&cluster, &new, Server(1)).await
     })
@@ -353,7 +353,7 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
     ))
 }
 
-pub(super) fn last_one(seed: u64) -> Run {
+pub(super) fn shrink_to_one(seed: u64) -> Run {
     let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_20_shrink_to_one", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();

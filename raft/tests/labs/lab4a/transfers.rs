@@ -61,11 +61,11 @@ pub(super) fn transfer_to_laggard(seed: u64) -> Run {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
         let (leader, term) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        let laggard = cluster.others(&[leader])[0];
-        cluster.isolate(laggard);
-        let rest = cluster.others(&[laggard]);
+        let lagging = cluster.others(&[leader])[0];
+        cluster.isolate(lagging);
+        let rest = cluster.others(&[lagging]);
         cluster.agree(b"missed", &rest).await?;
-        let transfer = cluster.transfer_at(leader, laggard);
+        let transfer = cluster.transfer_at(leader, lagging);
         let start = cluster.sim.now();
         let waiting = cluster.propose(leader, b"waits for the outcome");
         let (result, proposal) = tokio::join!(transfer, waiting);
@@ -75,7 +75,7 @@ pub(super) fn transfer_to_laggard(seed: u64) -> Run {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
-                    "{leader} was asked to transfer leadership to {laggard}, which was unreachable. The \
+                    "{leader} was asked to transfer leadership to {lagging}, which was unreachable. The \
                      result was {result:?} after {} ms, and a command proposed in the meantime {}.",
                     elapsed.as_millis(),
                     if proposal.is_some() { "was accepted" } else { "was refused" }
@@ -88,19 +88,19 @@ pub(super) fn transfer_to_laggard(seed: u64) -> Run {
             ));
         }
         cluster.hold_leader(&rest, (leader, term), 1_000).await?;
-        cluster.rejoin(laggard);
+        cluster.rejoin(lagging);
         // The server is reachable again, but is missing an entry.
-        let result = cluster.transfer_at(leader, laggard).await?;
+        let result = cluster.transfer_at(leader, lagging).await?;
         let (now, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        if result.is_ok() && now != laggard {
+        if result.is_ok() && now != lagging {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
-                    "{leader} transferred leadership to {laggard}, which was missing an entry, and now \
+                    "{leader} transferred leadership to {lagging}, which was missing an entry, and now \
                     {now} is the leader."
                 ),
-                format!("{leader} should have sent {laggard} the missing entry before TimeoutNow."),
-                cluster.last_records(&[leader, laggard]),
+                format!("{leader} should have sent {lagging} the missing entry before TimeoutNow."),
+                cluster.last_records(&[leader, lagging]),
             ));
         }
         cluster.await_convergence(&servers, MAX_ELECTION_MS).await?;

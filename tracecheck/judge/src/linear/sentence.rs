@@ -260,11 +260,11 @@ fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
         _ => None,
     };
     let value = observed(operation)?;
-    let takers: Vec<&Operation> =
+    let swaps: Vec<&Operation> =
         case.needed().filter(|other| observed(other).as_ref() == Some(&value)).collect();
     let writers = case.all().filter(|other| written_value(other) == Some(value.as_str())).count();
     let appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
-    let [first, second] = takers[..] else { return None };
+    let [first, second] = swaps[..] else { return None };
     (writers + usize::from(value == case.initial) == 1 && !appends).then(|| {
         format!(
             "{} and {} both found {} in {}, but the key held that value only once, and whichever ran first would \

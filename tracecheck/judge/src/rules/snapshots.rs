@@ -255,8 +255,8 @@ impl IdenticalSnapshots {
             }
             Some(_) => None,
             None => {
-                let taken_now = matches!(record.event, Event::SnapshotTaken { .. });
-                if let Some(origin) = origin.filter(|_| !taken_now) {
+                let is_newly_taken = matches!(record.event, Event::SnapshotTaken { .. });
+                if let Some(origin) = origin.filter(|_| !is_newly_taken) {
                     return Some(wrong_index_failure(server, index, origin));
                 }
                 let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;

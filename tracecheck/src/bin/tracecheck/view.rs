@@ -210,9 +210,10 @@ fn write_error_message(target: &Path) -> String {
 /// Returns the output path, refusing to overwrite the trace itself.
 fn output_path(files: &[String], output: Option<&Path>, ending: &str) -> anyhow::Result<PathBuf> {
     let file = files.first().map_or("-", String::as_str);
-    let beside = if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(ending);
-    let target = output.map_or(beside, Path::to_owned);
-    let same = |one: &Path, other: &Path| matches!((fs::canonicalize(one), fs::canonicalize(other)), (Ok(one), Ok(other)) if one == other);
+    let default_path = if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(ending);
+    let target = output.map_or(default_path, Path::to_owned);
+    let same =
+        |a: &Path, b: &Path| matches!((fs::canonicalize(a), fs::canonicalize(b)), (Ok(a), Ok(b)) if a == b);
     if let Some(file) = files.iter().find(|file| *file != "-" && same(Path::new(file), &target)) {
         bail!("{file} is the trace itself and would be overwritten; choose another file with --output");
     }

@@ -90,6 +90,6 @@ impl World {
             !self.voters.is_empty() || self.may_lack_volumes,
             "replaced volumes count as lost: {self:#?}"
         );
-        survivors.first().copied().filter(|survivors| self.voters.contains(survivors))
+        survivors.first().copied().filter(|survivor| self.voters.contains(survivor))
     }
 }

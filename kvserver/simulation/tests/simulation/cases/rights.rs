@@ -73,8 +73,9 @@ async fn say_hello(servers: &Servers, to: u8, hello: &Hello, tls: &Tls) -> (Box<
 async fn hello_of(servers: &Servers, server: u8, tls: &Tls) -> Hello {
     let from = labrpc::schema::Node::Client(0);
     let hello = Hello { cluster: None, from, to: None, purpose: Purpose::Node, card: None };
-    let card = say_hello(servers, server, &hello, tls).await.1.answer.expect("the client is welcome").card;
-    Hello { from: Server(server).into(), purpose: Purpose::Peer, card: Some(card), ..hello }
+    let identity =
+        say_hello(servers, server, &hello, tls).await.1.answer.expect("the client is welcome").card;
+    Hello { from: Server(server).into(), purpose: Purpose::Peer, card: Some(identity), ..hello }
 }
 
 async fn assert_refused_as_server(servers: &Servers, hello: &Hello, tls: &Tls) {

@@ -215,8 +215,9 @@ impl Rule for OneLeader {
             }
             Event::CoordFail { .. } => {
                 let campaigns = record.state.is_some_and(|state| state.role != Role::Follower);
-                let led = cx.step(server).before.filter(|(state, _)| campaigns && state.role == Role::Leader);
-                if let Some((state, _)) = led {
+                let leader_state =
+                    cx.step(server).before.filter(|(state, _)| campaigns && state.role == Role::Leader);
+                if let Some((state, _)) = leader_state {
                     self.own_timeouts.insert((server, state.term), record.at);
                 }
                 return;

@@ -33,7 +33,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     let author = new.by;
     let before = &old.layout;
     let after = &new.layout;
-    let (previous, after_number) = (before.latest().number, after.latest().number);
+    let (old_number, new_number) = (before.latest().number, after.latest().number);
     let is_consecutive =
         after.next.as_ref().is_none_or(|next| Some(next.number) == after.current.number.checked_add(1));
     let (message, expected) = if before == after {
@@ -41,7 +41,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     } else if !is_consecutive {
         (
             format!(
-                "{author} stored configuration {after_number} as the successor of configuration {}.",
+                "{author} stored configuration {new_number} as the successor of configuration {}.",
                 after.current.number
             ),
             "Its number should be one higher than that of its predecessor.",
@@ -57,25 +57,26 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
             ),
             SWAP,
         )
-    } else if after_number < previous {
+    } else if new_number < old_number {
         (
             format!(
-                "{author} overwrote the layout, and withdrew configuration {previous} while its change was in progress."
+                "{author} overwrote the layout, and withdrew configuration {old_number} while its change was \
+                 in progress."
             ),
             SWAP,
         )
     } else if before.next.is_some() {
         (
             format!(
-                "{author} replaced configuration {previous}, which {} had stored, while its change was in progress.",
+                "{author} replaced configuration {old_number}, which {} had stored, while its change was in progress.",
                 old.by
             ),
             "It should have completed that change first, and stored its own configuration with compare-and-swap.",
         )
-    } else if after_number == previous {
+    } else if new_number == old_number {
         (
             format!(
-                "{author} replaced configuration {previous} with a different one that has the same number."
+                "{author} replaced configuration {old_number} with a different one that has the same number."
             ),
             SWAP,
         )
