@@ -86,7 +86,7 @@ impl ServerThread {
             run(
                 &settings,
                 thread_metrics,
-                Channels { requests, sockets, etcd: etcd_sockets, stopped },
+                Channels { requests, sockets, etcd: etcd_sockets, stop_receiver: stopped },
                 &startup_sender,
             )
         };

@@ -54,13 +54,13 @@ pub(crate) fn run() -> Result<(), Failure> {
 }
 
 fn command() -> Command {
-    let with_settings = |command: Command| {
+    let add_settings = |command: Command| {
         let file = Arg::new("config").long("config").value_name("FILE").value_parser(value_parser!(PathBuf));
         let file = file.help(format!("YAML settings file; can also be set with {CONFIG}"));
         command.arg(file).args(SETTINGS.iter().map(option)).after_help(SETTINGS_HELP)
     };
     let ready = Arg::new("ready").long("ready").action(ArgAction::SetTrue);
-    let yes = Arg::new("yes").long("yes").action(ArgAction::SetTrue);
+    let yes_flag = Arg::new("yes").long("yes").action(ArgAction::SetTrue);
     let until_stdin_closes =
         Arg::new("until-stdin-closes").long("until-stdin-closes").action(ArgAction::SetTrue).hide(true);
     Command::new("kvserver")
@@ -69,23 +69,23 @@ fn command() -> Command {
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(dev_command())
-        .subcommand(with_settings(Command::new("run").about("Run one server of a cluster")).arg(until_stdin_closes))
-        .subcommand(with_settings(
+        .subcommand(add_settings(Command::new("run").about("Run one server of a cluster")).arg(until_stdin_closes))
+        .subcommand(add_settings(
             Command::new("check").about("Check the settings and show where each value was set"),
         ))
         .subcommand(
-            with_settings(Command::new("recover").about(
+            add_settings(Command::new("recover").about(
                 "Create a new cluster from this server's data after a majority of the servers have been permanently \
                  lost",
             ))
-            .arg(yes.help("Perform the recovery. Without this flag, the command only explains what would happen")),
+            .arg(yes_flag.help("Perform the recovery. Without this flag, the command only explains what would happen")),
         )
-        .subcommand(with_settings(Command::new("adopt").about(
+        .subcommand(add_settings(Command::new("adopt").about(
             "Use a copied data directory in place of the original, which is lost and must never be started \
              again",
         )))
         .subcommand(
-            with_settings(
+            add_settings(
                 Command::new("restore").about(
                     "Create a new cluster in this server's empty data directory, from a `kv backup` file or an etcd \
                      snapshot",
@@ -118,7 +118,7 @@ fn command() -> Command {
             ),
         )
         .subcommand(
-            with_settings(Command::new("health").about(
+            add_settings(Command::new("health").about(
                 "Check whether the server on this machine is alive. Exits with status 0 if it is, and 1 otherwise",
             ))
             .arg(ready.help("Also check whether it is ready for requests")),

@@ -134,7 +134,7 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
             servers.iter_mut().for_each(|server| drop(server.process.kill()));
         }
     }
-    servers.into_iter().flat_map(|server| server.printers).for_each(|printer| drop(printer.join()));
+    servers.into_iter().flat_map(|server| server.output_threads).for_each(|printer| drop(printer.join()));
     if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
 }
 
@@ -185,7 +185,7 @@ struct Server {
     /// The options that are not in the settings file.
     extra_args: Vec<String>,
     /// The threads that print the server's output.
-    printers: [JoinHandle<()>; 2],
+    output_threads: [JoinHandle<()>; 2],
     /// Whether the exit has been reported.
     exit_reported: bool,
 }
@@ -210,11 +210,11 @@ impl Server {
         let mut process = command.spawn().map_err(to_failure)?;
         let stdout = process.stdout.take();
         let stderr = process.stderr.take();
-        let printers = [
+        let output_threads = [
             forward_output(id, stdout.expect("the stream is piped")),
             forward_output(id, stderr.expect("the stream is piped")),
         ];
-        Ok(Server { id, process, extra_args, printers, exit_reported: false })
+        Ok(Server { id, process, extra_args, output_threads, exit_reported: false })
     }
 
     fn is_running(&mut self) -> bool {
@@ -237,9 +237,10 @@ fn print_line(line: &str) {
 }
 
 /// Returns `count` free ports, searching upwards from `first`.
-fn free_ports(first: u16, count: u8, reserved: &[u16]) -> Result<Vec<u16>, Failure> {
-    let is_free =
-        |port: &u16| !reserved.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
+fn free_ports(first: u16, count: u8, reserved_ports: &[u16]) -> Result<Vec<u16>, Failure> {
+    let is_free = |port: &u16| {
+        !reserved_ports.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()
+    };
     let ports: Vec<u16> = (first..=u16::MAX).filter(is_free).take(count.into()).collect();
     if ports.len() < usize::from(count) {
         return Err(Failure::failed(format!("cannot find {count} free ports, starting at port {first}")));
@@ -266,8 +267,8 @@ fn invocation(name: &str) -> String {
         return format!("cargo {name}");
     }
     // If this program was started as `./kvserver`, the other one is `./kv`.
-    let invoked_as = PathBuf::from(env::args_os().next().unwrap_or_default());
-    invoked_as.with_file_name(name).display().to_string()
+    let program_path = PathBuf::from(env::args_os().next().unwrap_or_default());
+    program_path.with_file_name(name).display().to_string()
 }
 
 fn print_banner(options: &Options, servers: &[Server], peers: &[u16], http: &[u16], etcd: &[u16]) {

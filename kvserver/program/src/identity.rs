@@ -161,7 +161,7 @@ impl Certificates {
     }
 
     /// Updates the certificates now, and then every minute. New connections use them without a restart.
-    pub(crate) fn keep_current(self) -> Result<(), Failure> {
+    pub(crate) fn start_renewal(self) -> Result<(), Failure> {
         let to_failure = |error| Failure::failed(format!("cannot issue this server's certificates: {error}"));
         // What is wrong with an operator's files is reported when the settings are checked.
         if let (Err(error), Certificates::Managed { .. }) = (self.update(), &self) {

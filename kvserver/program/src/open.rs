@@ -24,7 +24,7 @@ pub(crate) struct Listeners {
     pub(crate) health: Option<HttpServer>,
     /// The socket for etcd clients.
     pub(crate) etcd: Option<TcpListener>,
-    encrypted: bool,
+    is_encrypted: bool,
 }
 
 impl Listeners {
@@ -34,7 +34,7 @@ impl Listeners {
 
     /// Describes the addresses for the log.
     pub(crate) fn describe_addresses(&self) -> String {
-        let scheme = if self.encrypted { "https" } else { "http" };
+        let scheme = if self.is_encrypted { "https" } else { "http" };
         let http = self.http.as_ref().map(|server| format!("{scheme}://{}", server.address()));
         let health = self.health.as_ref().map(|server| format!("; health: http://{}", server.address()));
         let etcd = self.etcd.as_ref().and_then(|socket| socket.local_addr().ok());
@@ -96,5 +96,5 @@ pub(crate) fn open(
             server.map_err(|error| Failure::failed(format!("cannot start the HTTP server: {error}")))?;
         *(if is_health { &mut health } else { &mut http }) = Some(server);
     }
-    Ok(cluster.map(|cluster| Listeners { cluster, http, health, etcd, encrypted: plan.tls.is_some() }))
+    Ok(cluster.map(|cluster| Listeners { cluster, http, health, etcd, is_encrypted: plan.tls.is_some() }))
 }

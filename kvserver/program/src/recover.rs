@@ -24,13 +24,13 @@ pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> 
         kv_node::recover(&settings).map_err(to_failure)?;
     let others: Vec<String> =
         previous_voters.iter().filter(|server| **server != me).map(ToString::to_string).collect();
-    let uncommitted = last_index.saturating_sub(commit_index);
+    let uncommitted_count = last_index.saturating_sub(commit_index);
     let mut report = format!(
         "{me} is now a new cluster with {keys} keys, recovered from the log up to entry {last_index}.\n"
     );
-    if uncommitted > 0 {
+    if uncommitted_count > 0 {
         report += &format!(
-            "{me} did not know whether the last {uncommitted} entries were committed. They are committed \
+            "{me} did not know whether the last {uncommitted_count} entries were committed. They are committed \
              now, even if clients were told that the outcome is unknown.\n"
         );
     }

@@ -27,7 +27,7 @@ pub(crate) fn main(
         identity::create(&settings)?;
         settings = load()?;
     }
-    identity::Certificates::new(&settings).map_or(Ok(()), identity::Certificates::keep_current)?;
+    identity::Certificates::new(&settings).map_or(Ok(()), identity::Certificates::start_renewal)?;
     if settings.has_identity() {
         // This is how `kv` finds the server on its machine. It is only a convenience.
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
@@ -70,16 +70,16 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     settings.listen = listeners.cluster.to_string();
     let node = ServerThread::start(settings)
         .map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
-    let watching = sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
-    watching.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
+    let dns_watcher = sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
+    dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     if let (Some(socket), Some(setting)) = (&listeners.etcd, &sockets.etcd) {
         let opened = socket.try_clone().and_then(|socket| Ok((socket.local_addr()?, socket)));
         let (address, socket) =
             opened.map_err(|error| Failure::failed(format!("{}: {error}", setting.name)))?;
         // This fails if the server has already stopped.
         let _ = node.etcd_sockets().send(socket);
-        let watching = setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
-        watching.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
+        let dns_watcher = setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
+        dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     }
     let handle = node.handle();
     let sessions: Sessions = Arc::new(move |client: Client| {

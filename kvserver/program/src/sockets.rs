@@ -25,7 +25,7 @@ pub(crate) struct Socket {
     pub(crate) name: &'static str,
     pub(crate) listen_address: ListenAddress,
     /// Whether clients can change keys without a certificate.
-    pub(crate) unprotected: bool,
+    pub(crate) is_unprotected: bool,
 }
 
 /// Why a socket cannot be opened.
@@ -43,7 +43,7 @@ pub(crate) enum SocketError {
 impl Socket {
     /// Resolves the address. Returns the result and an optional warning. Blocks while a name is being resolved.
     pub(crate) fn resolve(&self) -> Result<(Vec<SocketAddr>, Option<String>), SocketError> {
-        let Socket { name, listen_address: ListenAddress { address, .. }, unprotected } = self;
+        let Socket { name, listen_address: ListenAddress { address, .. }, is_unprotected } = self;
         let addresses = self.listen_address.resolve().map_err(|error| match error.kind() {
             ErrorKind::PermissionDenied => SocketError::Invalid(format!(
                 "{name} is {address}, which other machines can reach. They could read and change every key. \
@@ -54,7 +54,7 @@ impl Socket {
                 "{name} is {address}, but the host name cannot be resolved yet ({error})"
             )),
         })?;
-        let is_exposed = *unprotected && addresses.iter().any(|address| !address.ip().is_loopback());
+        let is_exposed = *is_unprotected && addresses.iter().any(|address| !address.ip().is_loopback());
         let warning = is_exposed.then(|| {
             format!(
                 "{name} is {address}: anyone who can reach it can read and change every key, and \

@@ -23,14 +23,14 @@ pub struct ConfigServer {
     server: LoneServer,
     layout: Rc<RefCell<Option<Layout>>>,
     /// The writes that have succeeded. Their retries succeed too, but change nothing.
-    written: Rc<RefCell<BTreeSet<Op>>>,
+    completed_writes: Rc<RefCell<BTreeSet<Op>>>,
 }
 
 impl ConfigServer {
     /// Starts server `me` on `host`, without a layout.
     pub fn start(host: Rc<dyn Host>, me: Server) -> ConfigServer {
         let server = LoneServer::start(host.clone(), me);
-        ConfigServer { host, server, layout: Rc::default(), written: Rc::default() }
+        ConfigServer { host, server, layout: Rc::default(), completed_writes: Rc::default() }
     }
 
     /// Returns the stored layout.
@@ -45,12 +45,16 @@ impl Handlers for ConfigServer {
         if let KvCall::Put { key, value } | KvCall::Cas { key, to: value, .. } = &request.call
             && key == LAYOUT_KEY
             && matches!(response, Response::Done(KvOutcome::Done {} | KvOutcome::Swapped { swapped: true }))
-            && self.written.borrow_mut().insert(request.op)
+            && self.completed_writes.borrow_mut().insert(request.op)
             && let Ok(layout) = serde_json::from_str::<Layout>(value)
         {
             self.layout.replace(Some(layout.clone()));
-            let by = Node::Client(request.op.client_id);
-            self.host.recorder().record(Event::LayoutStored { by, layout: Box::new(layout) }, None, None);
+            let client = Node::Client(request.op.client_id);
+            self.host.recorder().record(
+                Event::LayoutStored { by: client, layout: Box::new(layout) },
+                None,
+                None,
+            );
         }
         response
     }

@@ -21,15 +21,15 @@ const PREFIX: &[u8] = b"\xff\xff\xff\xff\xffshard";
 /// One server's copy of its group's state.
 pub(super) struct GroupState {
     me: GroupId,
-    first: ShardConfig,
+    initial_config: ShardConfig,
     recorder: Recorder,
     group: RefCell<Group>,
     /// The index of the last executed entry.
     applied: Cell<Index>,
     /// What was last recorded for each shard.
-    recorded: RefCell<[Holding; SHARDS]>,
+    recorded_holdings: RefCell<[Holding; SHARDS]>,
     /// The handlers that are waiting for a command, with its log entry.
-    waiting: RefCell<Vec<(Vec<u8>, oneshot::Sender<Reply>)>>,
+    waiters: RefCell<Vec<(Vec<u8>, oneshot::Sender<Reply>)>>,
 }
 
 /// Returns what a group has of a shard.
@@ -63,16 +63,16 @@ fn observe_all(group: &Group) -> ([Holding; SHARDS], Vec<(Shard, Holding)>) {
 }
 
 impl GroupState {
-    pub(super) fn new(me: GroupId, first: ShardConfig, recorder: Recorder) -> GroupState {
-        let group = RefCell::new(Group::new(me, &first));
+    pub(super) fn new(me: GroupId, initial_config: ShardConfig, recorder: Recorder) -> GroupState {
+        let group = RefCell::new(Group::new(me, &initial_config));
         GroupState {
             me,
-            first,
+            initial_config,
             recorder,
             group,
             applied: Cell::new(0),
-            recorded: RefCell::default(),
-            waiting: RefCell::default(),
+            recorded_holdings: RefCell::default(),
+            waiters: RefCell::default(),
         }
     }
 
@@ -85,7 +85,7 @@ impl GroupState {
 
     fn record_restored(&self) {
         let (holdings, shards) = observe_all(&self.group.borrow());
-        self.recorded.replace(holdings);
+        self.recorded_holdings.replace(holdings);
         self.recorder.record(Event::ShardsRestored { index: self.applied.get(), shards }, None, None);
     }
 
@@ -93,7 +93,7 @@ impl GroupState {
     pub(super) fn prepare(&self, from: Node, command: &Command) -> (Vec<u8>, oneshot::Receiver<Reply>) {
         let entry = [PREFIX, &encode(&(from, command))].concat();
         let (waiter, reply) = oneshot::channel();
-        let mut waiting = self.waiting.borrow_mut();
+        let mut waiting = self.waiters.borrow_mut();
         waiting.retain(|(_, waiter)| !waiter.is_closed());
         waiting.push((entry.clone(), waiter));
         (entry, reply)
@@ -105,7 +105,7 @@ impl GroupState {
     }
 
     fn decode(&self, bytes: &[u8]) -> Group {
-        let mut group = Group::new(self.me, &self.first);
+        let mut group = Group::new(self.me, &self.initial_config);
         group.load_snapshot(bytes);
         group
     }
@@ -126,7 +126,7 @@ impl ShardedState for GroupState {
     fn record_entry(&self, index: Index, target: Shard) {
         self.applied.set(index);
         let (holdings, _) = observe_all(&self.group.borrow());
-        let before = self.recorded.replace(holdings);
+        let before = self.recorded_holdings.replace(holdings);
         let others = (0..SHARDS).filter(|shard| *shard != target && holdings[*shard] != before[*shard]);
         for shard in std::iter::once(target).chain(others) {
             self.recorder.record(Event::ShardState { index, shard, holding: holdings[shard] }, None, None);
@@ -144,7 +144,7 @@ impl ShardedState for GroupState {
         let event = Event::ShardCommand { index, from, shard, config, step, reply: variant_name(&reply) };
         self.recorder.record(event, None, None);
         self.record_entry(index, shard);
-        for (_, waiter) in self.waiting.borrow_mut().extract_if(.., |(other, _)| other == entry) {
+        for (_, waiter) in self.waiters.borrow_mut().extract_if(.., |(other, _)| other == entry) {
             // Sending fails if the handler has given up.
             let _ = waiter.send(reply.clone());
         }

@@ -60,7 +60,8 @@ impl Store {
             }
             None => user.ok_or(AuthError::UnknownCertificate)?,
         };
-        let is_allowed = user.roles.contains(ROOT) || Rights { store: self, name, user }.meets(requirement);
+        let is_allowed =
+            user.roles.contains(ROOT) || Rights { store: self, name, user }.satisfies(requirement);
         if is_allowed { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 }
@@ -73,7 +74,7 @@ struct Rights<'a> {
 }
 
 impl Rights<'_> {
-    fn meets(&self, requirement: Requirement<'_>) -> bool {
+    fn satisfies(&self, requirement: Requirement<'_>) -> bool {
         match requirement {
             Requirement::Login => true,
             Requirement::Root => false,

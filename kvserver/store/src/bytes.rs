@@ -67,7 +67,7 @@ impl Ord for Bytes {
         match (&self.0, &second.0) {
             // The padding is zeros, so this gives the order of the slices without a call to `memcmp`.
             (Repr::Inline(length, bytes), Repr::Inline(other_length, other)) => {
-                words(bytes).cmp(&words(other)).then(length.cmp(other_length))
+                to_words(bytes).cmp(&to_words(other)).then(length.cmp(other_length))
             }
             _ => (**self).cmp(&**second),
         }
@@ -76,7 +76,7 @@ impl Ord for Bytes {
 
 /// Returns numbers that compare like the bytes. They overlap, which does not change the order.
 #[inline]
-fn words(bytes: &[u8; MAX_INLINE_BYTES]) -> (u128, u64) {
+fn to_words(bytes: &[u8; MAX_INLINE_BYTES]) -> (u128, u64) {
     let first = bytes.first_chunk().map_or(0, |first| u128::from_be_bytes(*first));
     (first, bytes.last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))
 }

@@ -139,14 +139,14 @@ impl Store {
         }
         let first = self.changes.position_of(from);
         let mut events = Vec::new();
-        let mut scanned = 0;
+        let mut scanned_count = 0;
         let mut bytes = 0;
         let mut last = None;
         for change in self.changes.list.range(first..) {
-            if (scanned >= limit || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision) {
+            if (scanned_count >= limit || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision) {
                 return Ok((events, change.revision));
             }
-            (scanned, last) = (scanned + 1, Some(change.revision));
+            (scanned_count, last) = (scanned_count + 1, Some(change.revision));
             if !keys.contains(&change.key) {
                 continue;
             }
@@ -163,7 +163,7 @@ impl Store {
 
 fn event(change: &Change, versions: &Versions, has_old: bool) -> Option<Event> {
     let Change { revision, order, ref key, .. } = *change;
-    let new = versions.created_by(revision, order)?;
+    let new = versions.version_for_change(revision, order)?;
     // As in etcd, the previous pair is the one before the whole revision, and a new key has none.
     let old = versions
         .at(revision - 1)

@@ -10,21 +10,21 @@ use crate::{
 };
 
 /// An operation to execute. For a transaction, contains only the selected branch.
-enum Planned<'a> {
+enum PlannedOperation<'a> {
     Read(&'a Read),
     Put(&'a Put),
     Delete(&'a Delete),
-    Txn(bool, Vec<Planned<'a>>),
+    Txn(bool, Vec<PlannedOperation<'a>>),
 }
 
-impl Planned<'_> {
+impl PlannedOperation<'_> {
     /// Calls `visit` for each operation to execute, in order.
     fn try_for_each(
         &self,
         visit: &mut impl FnMut(&Self) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         match self {
-            Planned::Txn(_, branch) => branch.iter().try_for_each(|step| step.try_for_each(visit)),
+            PlannedOperation::Txn(_, branch) => branch.iter().try_for_each(|step| step.try_for_each(visit)),
             step => visit(step),
         }
     }
@@ -35,9 +35,10 @@ impl Planned<'_> {
         let mut deletes: Vec<&Delete> = Vec::new();
         self.try_for_each(&mut |step| {
             match step {
-                Planned::Delete(delete) => deletes.push(delete),
-                Planned::Put(put)
-                    if put.preserves() && deletes.iter().any(|step| step.keys.contains(&put.key)) =>
+                PlannedOperation::Delete(delete) => deletes.push(delete),
+                PlannedOperation::Put(put)
+                    if put.requires_existing_key()
+                        && deletes.iter().any(|step| step.keys.contains(&put.key)) =>
                 {
                     return Err(CommandError::NothingToKeep);
                 }
@@ -75,9 +76,9 @@ impl Store {
             }
             Command::DoOverlapping(operation) => {
                 operation.check_like_etcd()?;
-                let planned = self.plan_and_check(operation)?;
-                planned.check_preserved_keys()?;
-                self.perform(&planned, &mut pending).done
+                let plan = self.plan_and_check(operation)?;
+                plan.check_preserved_keys()?;
+                self.perform(&plan, &mut pending).done
             }
             Command::SetMetadata { name, from, to } => {
                 let succeeded = self.metadata.get(name) == from.as_ref();
@@ -112,8 +113,8 @@ impl Store {
                 Done::Settled
             }
             Command::Revoke(lease) => {
-                let revoked = self.leases.remove(lease).ok_or(CommandError::NoLease)?;
-                for key in &revoked.keys {
+                let revoked_lease = self.leases.remove(lease).ok_or(CommandError::NoLease)?;
+                for key in &revoked_lease.keys {
                     self.delete_key(key, &mut pending);
                 }
                 Done::Settled
@@ -135,13 +136,13 @@ impl Store {
         Ok(self.evaluate(&self.plan_and_check(operation)?))
     }
 
-    fn evaluate(&self, planned: &Planned<'_>) -> Answer {
-        let done = match planned {
-            Planned::Read(read) => Done::Read(self.execute_read(read)),
-            Planned::Txn(succeeded, branch) => {
+    fn evaluate(&self, plan: &PlannedOperation<'_>) -> Answer {
+        let done = match plan {
+            PlannedOperation::Read(read) => Done::Read(self.execute_read(read)),
+            PlannedOperation::Txn(succeeded, branch) => {
                 Done::Txn(*succeeded, branch.iter().map(|step| self.evaluate(step)).collect())
             }
-            Planned::Put(_) | Planned::Delete(_) => {
+            PlannedOperation::Put(_) | PlannedOperation::Delete(_) => {
                 panic!("operations that write must be executed as commands")
             }
         };
@@ -149,44 +150,44 @@ impl Store {
     }
 
     /// Selects the operations to execute. Conditions are evaluated against the state before the command.
-    fn plan<'a>(&self, operation: &'a Operation) -> Planned<'a> {
+    fn plan<'a>(&self, operation: &'a Operation) -> PlannedOperation<'a> {
         match operation {
-            Operation::Read(read) => Planned::Read(read),
-            Operation::Put(put) => Planned::Put(put),
-            Operation::Delete(delete) => Planned::Delete(delete),
+            Operation::Read(read) => PlannedOperation::Read(read),
+            Operation::Put(put) => PlannedOperation::Put(put),
+            Operation::Delete(delete) => PlannedOperation::Delete(delete),
             Operation::Txn(txn) => {
-                let succeeded = txn.compare.iter().all(|item| self.holds(item));
+                let succeeded = txn.compare.iter().all(|item| self.condition_holds(item));
                 let branch = if succeeded { &txn.success } else { &txn.failure };
-                Planned::Txn(succeeded, branch.iter().map(|item| self.plan(item)).collect())
+                PlannedOperation::Txn(succeeded, branch.iter().map(|item| self.plan(item)).collect())
             }
         }
     }
 
-    fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<Planned<'a>, CommandError> {
-        let planned = self.plan(operation);
+    fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<PlannedOperation<'a>, CommandError> {
+        let plan = self.plan(operation);
         // If both a write and a read are invalid, etcd reports the write error.
-        planned.try_for_each(&mut |step| {
-            if let Planned::Put(put) = step { self.check_put(put) } else { Ok(()) }
+        plan.try_for_each(&mut |step| {
+            if let PlannedOperation::Put(put) = step { self.check_put(put) } else { Ok(()) }
         })?;
-        planned.try_for_each(&mut |step| {
-            if let Planned::Read(read) = step { self.check_revision(read) } else { Ok(()) }
+        plan.try_for_each(&mut |step| {
+            if let PlannedOperation::Read(read) = step { self.check_revision(read) } else { Ok(()) }
         })?;
-        Ok(planned)
+        Ok(plan)
     }
 
     fn check_put(&self, put: &Put) -> Result<(), CommandError> {
-        if put.preserves() && self.current(&put.key).is_none() {
+        if put.requires_existing_key() && self.current_version(&put.key).is_none() {
             return Err(CommandError::NothingToKeep);
         }
         let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
         if is_known { Ok(()) } else { Err(CommandError::NoLease) }
     }
 
-    fn perform(&mut self, planned: &Planned<'_>, pending: &mut PendingRevision) -> Answer {
-        let done = match planned {
-            Planned::Read(read) => Done::Read(self.execute_read(read)),
-            Planned::Put(put) => Done::Put(self.put(put, pending)),
-            Planned::Delete(delete) => {
+    fn perform(&mut self, plan: &PlannedOperation<'_>, pending: &mut PendingRevision) -> Answer {
+        let done = match plan {
+            PlannedOperation::Read(read) => Done::Read(self.execute_read(read)),
+            PlannedOperation::Put(put) => Done::Put(self.put(put, pending)),
+            PlannedOperation::Delete(delete) => {
                 let exists = |(key, versions): (&Bytes, &Versions)| {
                     versions.last().value.is_some().then(|| key.clone())
                 };
@@ -195,7 +196,7 @@ impl Store {
                     keys.iter().filter_map(|key| self.delete_key(key, pending)).collect();
                 Done::Delete(keys.len() as u64, if delete.previous { deleted } else { Vec::new() })
             }
-            Planned::Txn(succeeded, branch) => {
+            PlannedOperation::Txn(succeeded, branch) => {
                 Done::Txn(*succeeded, branch.iter().map(|step| self.perform(step, pending)).collect())
             }
         };
@@ -203,7 +204,7 @@ impl Store {
     }
 
     /// Returns the current version of a key, if the key exists.
-    fn current(&self, key: &Bytes) -> Option<&Version> {
+    fn current_version(&self, key: &Bytes) -> Option<&Version> {
         self.keys.get(key).map(Versions::last).filter(|last| last.value.is_some())
     }
 

@@ -33,7 +33,7 @@ impl Keys {
     /// Whether the range contains this key.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self {
-            Keys::One(only) => **only == *key,
+            Keys::One(single_key) => **single_key == *key,
             Keys::Range(from, to) => **from <= *key && *key < **to,
             Keys::From(from) => **from <= *key,
         }

@@ -66,7 +66,7 @@ impl Store {
 
     pub(crate) fn in_range(&self, keys: &Keys) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
         let from = Bound::Included(&**keys.first());
-        let (single, range) = match keys {
+        let (single_key, range) = match keys {
             // A range searches the tree twice.
             Keys::One(key) => (self.keys.get_key_value(key), None),
             // An inverted range is empty, and `BTreeMap::range` would panic.
@@ -74,7 +74,7 @@ impl Store {
             Keys::Range(_, end) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end))))),
             Keys::From(_) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Unbounded)))),
         };
-        single.into_iter().chain(range.into_iter().flatten())
+        single_key.into_iter().chain(range.into_iter().flatten())
     }
 
     /// Executes a read. During a command, this includes the command's own writes.
@@ -84,22 +84,22 @@ impl Store {
         let bounds = [read.modified, read.created];
         let is_in_key_order = read.order.is_none() && bounds == [(None, None); 2];
         let mut result = ReadResult::default();
-        let mut matching = 0;
+        let mut match_count = 0;
         for (key, versions) in self.in_range(&read.keys) {
             let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) else {
                 continue;
             };
             result.count += 1;
-            let fits = |(min, max): (Option<Revision>, Option<Revision>), revision: Revision| {
+            let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>), revision: Revision| {
                 min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
             };
             if read.only_count
-                || !fits(read.modified, version.modified)
-                || !fits(read.created, version.created)
+                || !is_in_bounds(read.modified, version.modified)
+                || !is_in_bounds(read.created, version.created)
             {
                 continue;
             }
-            matching += 1;
+            match_count += 1;
             if !is_in_key_order || result.pairs.len() < limit {
                 result.pairs.extend(version.pair(key));
             }
@@ -117,7 +117,7 @@ impl Store {
             });
         }
         result.pairs.truncate(limit);
-        result.more = matching > result.pairs.len();
+        result.more = match_count > result.pairs.len();
         if read.without_values {
             result.pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
         }
@@ -125,7 +125,7 @@ impl Store {
     }
 
     /// Whether a condition holds.
-    pub(crate) fn holds(&self, compare: &Compare) -> bool {
+    pub(crate) fn condition_holds(&self, compare: &Compare) -> bool {
         let versions = self.in_range(&compare.keys).map(|(_, versions)| versions.last());
         let mut existing = versions.filter(|last| last.value.is_some()).peekable();
         if existing.peek().is_none() {

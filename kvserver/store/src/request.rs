@@ -80,7 +80,7 @@ pub struct Put {
 
 impl Put {
     /// Whether it preserves the key's value or lease, so that the key must exist.
-    pub(crate) fn preserves(&self) -> bool {
+    pub(crate) fn requires_existing_key(&self) -> bool {
         self.value.is_none() || self.lease.is_none()
     }
 }

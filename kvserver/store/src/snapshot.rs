@@ -48,7 +48,7 @@ pub struct Snapshot {
     pub metadata: BTreeMap<String, Bytes>,
     /// The users and roles, unless there have never been any.
     pub auth: Option<Auth>,
-    after: Bound<Bytes>,
+    start_bound: Bound<Bytes>,
     /// The keys collected for the next part, and their size in bytes.
     part: (Vec<KeyHistory>, usize),
     floor: Arc<Revision>,
@@ -80,7 +80,7 @@ impl Store {
             head,
             metadata: self.metadata.clone(),
             auth: self.auth.is_used().then(|| self.auth.clone()),
-            after: Bound::Unbounded,
+            start_bound: Bound::Unbounded,
             part: Default::default(),
             floor,
         }
@@ -94,7 +94,7 @@ impl Snapshot {
         if !store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor)) {
             return Next::Replaced;
         }
-        let rest = store.keys.range((self.after.clone(), Bound::Unbounded));
+        let rest = store.keys.range((self.start_bound.clone(), Bound::Unbounded));
         for (scanned, (key, versions)) in rest.enumerate() {
             let (keys, bytes) = &mut self.part;
             if *bytes >= max_bytes {
@@ -103,9 +103,9 @@ impl Snapshot {
             if scanned == MAX_SCANNED_KEYS {
                 return Next::Pending;
             }
-            self.after = Bound::Excluded(key.clone());
+            self.start_bound = Bound::Excluded(key.clone());
             let versions: Vec<Version> =
-                versions.visible(self.head.compacted, self.head.revision).cloned().collect();
+                versions.visible_versions(self.head.compacted, self.head.revision).cloned().collect();
             if !versions.is_empty() {
                 let values = versions.iter().map(|version| version.value.as_deref().map_or(0, <[u8]>::len));
                 *bytes += key.len() + values.sum::<usize>() + versions.len() * size_of::<Version>();
@@ -148,8 +148,9 @@ impl StoreBuilder {
     /// Adds the next keys.
     pub fn add(&mut self, keys: Vec<KeyHistory>) {
         for KeyHistory { key, versions } in keys {
-            let watchable = versions.iter().filter(|version| version.modified >= self.store.compacted);
-            self.changes.extend(watchable.map(|version| {
+            let watchable_versions =
+                versions.iter().filter(|version| version.modified >= self.store.compacted);
+            self.changes.extend(watchable_versions.map(|version| {
                 (
                     version.modified,
                     version.order,

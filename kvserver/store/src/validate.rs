@@ -57,24 +57,26 @@ fn check_key(key: &Bytes) -> Result<(), CommandError> {
 /// The keys changed by a list of operations.
 #[derive(Default)]
 struct Changes<'a> {
-    written: BTreeSet<&'a Bytes>,
-    deleted: Vec<&'a Keys>,
+    written_keys: BTreeSet<&'a Bytes>,
+    deleted_ranges: Vec<&'a Keys>,
 }
 
 impl<'a> Changes<'a> {
     /// Whether these deletions include one of the written keys.
-    fn overlaps(written: &BTreeSet<&Bytes>, deleted: &[&Keys]) -> bool {
-        deleted.iter().any(|keys| match keys {
-            Keys::One(key) => written.contains(key),
+    fn overlaps(written_keys: &BTreeSet<&Bytes>, deleted_ranges: &[&Keys]) -> bool {
+        deleted_ranges.iter().any(|keys| match keys {
+            Keys::One(key) => written_keys.contains(key),
             // If the first written key at or after the start of the range is outside the range, so are all the others.
-            keys => written.range::<&Bytes, _>(keys.first()..).next().is_some_and(|key| keys.contains(key)),
+            keys => {
+                written_keys.range::<&Bytes, _>(keys.first()..).next().is_some_and(|key| keys.contains(key))
+            }
         })
     }
 
     /// Adds the changes of a later operation in the same branch. Deleting a key twice is allowed, because the second
     /// deletion has no effect.
     fn append(&mut self, next: Changes<'a>) -> Result<(), CommandError> {
-        if self.conflicts_with_writes(&next) || Changes::overlaps(&self.written, &next.deleted) {
+        if self.conflicts_with_writes(&next) || Changes::overlaps(&self.written_keys, &next.deleted_ranges) {
             return Err(CommandError::ChangedTwice);
         }
         self.merge(next);
@@ -83,12 +85,13 @@ impl<'a> Changes<'a> {
 
     /// Whether `next` writes a key that these changes write or delete.
     fn conflicts_with_writes(&self, next: &Changes<'_>) -> bool {
-        !self.written.is_disjoint(&next.written) || Changes::overlaps(&next.written, &self.deleted)
+        !self.written_keys.is_disjoint(&next.written_keys)
+            || Changes::overlaps(&next.written_keys, &self.deleted_ranges)
     }
 
     fn merge(&mut self, mut other: Changes<'a>) {
-        self.written.append(&mut other.written);
-        self.deleted.append(&mut other.deleted);
+        self.written_keys.append(&mut other.written_keys);
+        self.deleted_ranges.append(&mut other.deleted_ranges);
     }
 }
 
@@ -98,8 +101,10 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     for operation in operations {
         total.append(match operation {
             Operation::Read(_) => Changes::default(),
-            Operation::Put(put) => Changes { written: [&put.key].into(), deleted: Vec::new() },
-            Operation::Delete(delete) => Changes { written: BTreeSet::new(), deleted: vec![&delete.keys] },
+            Operation::Put(put) => Changes { written_keys: [&put.key].into(), deleted_ranges: Vec::new() },
+            Operation::Delete(delete) => {
+                Changes { written_keys: BTreeSet::new(), deleted_ranges: vec![&delete.keys] }
+            }
             Operation::Txn(txn) => {
                 // Only one of the branches is executed, so both may change the same keys.
                 let mut branches = changes(&txn.success)?;
@@ -122,8 +127,8 @@ fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Command
         let mut next = Changes::default();
         match operation {
             Operation::Read(_) | Operation::Delete(Delete { keys: Keys::From(_), .. }) => {}
-            Operation::Delete(delete) => next.deleted.push(&delete.keys),
-            Operation::Put(put) => next.written = [&put.key].into(),
+            Operation::Delete(delete) => next.deleted_ranges.push(&delete.keys),
+            Operation::Put(put) => next.written_keys = [&put.key].into(),
             Operation::Txn(txn) => {
                 for branch in [&txn.success, &txn.failure] {
                     next.merge(changes_seen_by_etcd(branch)?);

@@ -39,24 +39,24 @@ impl Version {
 #[derive(Clone, Debug)]
 pub(crate) struct Versions {
     /// Separate from `last`, because most keys have only one version and an empty `Vec` allocates nothing.
-    older: Vec<Version>,
+    older_versions: Vec<Version>,
     last: Version,
 }
 
 impl Versions {
     pub(crate) fn new(first: Version) -> Versions {
-        Versions { older: Vec::new(), last: first }
+        Versions { older_versions: Vec::new(), last: first }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Version> {
-        self.older.iter().chain([&self.last])
+        self.older_versions.iter().chain([&self.last])
     }
 
     /// Creates the list from versions in order; `None` if there are none.
     pub(crate) fn from_vec(mut versions: Vec<Version>) -> Option<Versions> {
         let last = versions.pop()?;
         versions.shrink_to_fit();
-        Some(Versions { older: versions, last })
+        Some(Versions { older_versions: versions, last })
     }
 
     pub(crate) fn last(&self) -> &Version {
@@ -64,19 +64,19 @@ impl Versions {
     }
 
     pub(crate) fn push(&mut self, next: Version) {
-        self.older.push(std::mem::replace(&mut self.last, next));
+        self.older_versions.push(std::mem::replace(&mut self.last, next));
     }
 
     /// Returns the number of versions up to and including this revision.
     fn count_up_to(&self, revision: Revision) -> usize {
         if self.last.modified <= revision {
-            return self.older.len() + 1;
+            return self.older_versions.len() + 1;
         }
-        self.older.partition_point(|version| version.modified <= revision)
+        self.older_versions.partition_point(|version| version.modified <= revision)
     }
 
     fn get(&self, index: usize) -> &Version {
-        self.older.get(index).unwrap_or(&self.last)
+        self.older_versions.get(index).unwrap_or(&self.last)
     }
 
     /// Returns the version of the key at this revision.
@@ -85,14 +85,14 @@ impl Versions {
     }
 
     /// Returns the version that one change created.
-    pub(crate) fn created_by(&self, revision: Revision, order: u32) -> Option<&Version> {
+    pub(crate) fn version_for_change(&self, revision: Revision, order: u32) -> Option<&Version> {
         let candidates = self.count_up_to(revision - 1)..self.count_up_to(revision);
         candidates.map(|index| self.get(index)).find(|version| version.order == order)
     }
 
     /// Returns the versions up to `until` that are visible at or after revision `floor`: the state of the key at
     /// `floor`, and every later change.
-    pub(crate) fn visible(
+    pub(crate) fn visible_versions(
         &self,
         floor: Revision,
         until: Revision,
@@ -114,14 +114,14 @@ impl Versions {
     /// Removes the versions that are not visible at or after `floor` and calls `on_remove` for each of them. Returns
     /// false if no version is left.
     pub(crate) fn remove_obsolete(&mut self, floor: Revision, mut on_remove: impl FnMut(&Version)) -> bool {
-        let obsolete = self.count_obsolete(floor);
-        if obsolete > self.older.len() {
+        let obsolete_count = self.count_obsolete(floor);
+        if obsolete_count > self.older_versions.len() {
             self.all().for_each(on_remove);
             return false;
         }
-        self.older.drain(..obsolete).for_each(|version| on_remove(&version));
-        if self.older.is_empty() {
-            self.older = Vec::new();
+        self.older_versions.drain(..obsolete_count).for_each(|version| on_remove(&version));
+        if self.older_versions.is_empty() {
+            self.older_versions = Vec::new();
         }
         true
     }

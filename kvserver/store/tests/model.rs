@@ -19,7 +19,7 @@ pub(crate) struct Model {
 
 /// The state being produced by a command.
 struct Draft {
-    before: State,
+    previous_state: State,
     state: State,
     changed: Vec<Bytes>,
     revision: Revision,
@@ -43,7 +43,7 @@ impl Model {
     fn execute(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let state = self.states.last().expect("the first state always exists").clone();
         let mut draft =
-            Draft { before: state.clone(), state, changed: Vec::new(), revision: self.last() + 1 };
+            Draft { previous_state: state.clone(), state, changed: Vec::new(), revision: self.last() + 1 };
         let done = match command {
             Command::DoOverlapping(_) | Command::SetMetadata { .. } | Command::Auth(_) => {
                 unreachable!("`rules` tests these")
@@ -73,8 +73,8 @@ impl Model {
             Command::Grant { .. } | Command::GrantNegative { .. } => Done::Settled,
             Command::Revoke(lease) if !self.leases.remove(lease) => return Err(CommandError::NoLease),
             Command::Revoke(lease) => {
-                let attached = draft.state.values().filter(|pair| pair.lease == *lease);
-                draft.changed = attached.map(|pair| pair.key.clone()).collect();
+                let attached_pairs = draft.state.values().filter(|pair| pair.lease == *lease);
+                draft.changed = attached_pairs.map(|pair| pair.key.clone()).collect();
                 draft.state.retain(|_, pair| pair.lease != *lease);
                 Done::Settled
             }
@@ -114,13 +114,15 @@ impl Model {
         match operation {
             Operation::Read(read) if !writes => self.check_revision(read.revision),
             Operation::Put(put) if writes => {
-                if (put.value.is_none() || put.lease.is_none()) && !draft.before.contains_key(&put.key) {
+                if (put.value.is_none() || put.lease.is_none())
+                    && !draft.previous_state.contains_key(&put.key)
+                {
                     return Err(CommandError::NothingToKeep);
                 }
                 let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains(&lease));
                 if is_known { Ok(()) } else { Err(CommandError::NoLease) }
             }
-            Operation::Txn(txn) => branch(txn, &draft.before)
+            Operation::Txn(txn) => branch(txn, &draft.previous_state)
                 .1
                 .iter()
                 .try_for_each(|operation| self.check_preconditions(operation, draft, writes)),
@@ -169,7 +171,7 @@ impl Model {
                 Done::Delete(pairs.len() as u64, if delete.previous { pairs } else { Vec::new() })
             }
             Operation::Txn(txn) => {
-                let (succeeded, branch) = branch(txn, &draft.before);
+                let (succeeded, branch) = branch(txn, &draft.previous_state);
                 Done::Txn(succeeded, branch.iter().map(|operation| self.perform(operation, draft)).collect())
             }
         };
@@ -257,12 +259,12 @@ fn execute_read(read: &Read, state: &State) -> ReadResult {
             pairs.sort_by_key(rank);
         }
     }
-    let matching = pairs.len();
+    let match_count = pairs.len();
     pairs.truncate(read.limit.unwrap_or(u64::MAX) as usize);
     if read.without_values {
         pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
     }
-    ReadResult { more: pairs.len() < matching, pairs, count }
+    ReadResult { more: pairs.len() < match_count, pairs, count }
 }
 
 type KeySet<'a> = BTreeSet<&'a [u8]>;
@@ -316,7 +318,7 @@ fn the_store_behaves_like_the_model() {
             } else {
                 model.check_revision(read.revision).map(|()| {
                     let mut draft = Draft {
-                        before: State::new(),
+                        previous_state: State::new(),
                         state: model.states.last().cloned().unwrap_or_default(),
                         changed: Vec::new(),
                         revision: model.last() + 1,

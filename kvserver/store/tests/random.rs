@@ -21,7 +21,7 @@ pub(crate) fn keys(rng: &mut Rng) -> Keys {
     }
 }
 
-fn maybe<T>(rng: &mut Rng, one_in: u8, generate: impl FnOnce(&mut Rng) -> T) -> Option<T> {
+fn maybe_generate<T>(rng: &mut Rng, one_in: u8, generate: impl FnOnce(&mut Rng) -> T) -> Option<T> {
     (rng.u8(..one_in) == 0).then(|| generate(rng))
 }
 
@@ -33,11 +33,11 @@ pub(crate) fn read(rng: &mut Rng, last: Revision) -> Read {
     };
     Read {
         keys: keys(rng),
-        revision: maybe(rng, 3, revision),
-        limit: maybe(rng, 3, |rng| rng.u64(1..5)),
-        order: maybe(rng, 3, field),
-        modified: (maybe(rng, 6, revision), maybe(rng, 6, revision)),
-        created: (maybe(rng, 6, revision), maybe(rng, 6, revision)),
+        revision: maybe_generate(rng, 3, revision),
+        limit: maybe_generate(rng, 3, |rng| rng.u64(1..5)),
+        order: maybe_generate(rng, 3, field),
+        modified: (maybe_generate(rng, 6, revision), maybe_generate(rng, 6, revision)),
+        created: (maybe_generate(rng, 6, revision), maybe_generate(rng, 6, revision)),
         without_values: rng.u8(..5) == 0,
         only_count: rng.u8(..8) == 0,
     }

@@ -48,16 +48,16 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
 
 #[test]
 fn nested_transactions_share_the_operation_limit() {
-    let nested = |outer: usize, inner: usize| {
+    let nested_txn = |outer: usize, inner: usize| {
         let read = Operation::Read(Read::of(Keys::all()));
         let inner_txn = Operation::Txn(Txn { success: vec![read.clone(); inner], ..Txn::default() });
         let mut success = vec![read; outer - 1];
         success.push(inner_txn);
         Operation::Txn(Txn { success, ..Txn::default() }).check()
     };
-    assert_eq!(nested(MAX_OPERATIONS - 3, 3), Ok(()));
-    assert_eq!(nested(MAX_OPERATIONS - 3, 4), Err(CommandError::TooManyOperations));
-    assert_eq!(nested(MAX_OPERATIONS + 1, 0), Err(CommandError::TooManyOperations));
+    assert_eq!(nested_txn(MAX_OPERATIONS - 3, 3), Ok(()));
+    assert_eq!(nested_txn(MAX_OPERATIONS - 3, 4), Err(CommandError::TooManyOperations));
+    assert_eq!(nested_txn(MAX_OPERATIONS + 1, 0), Err(CommandError::TooManyOperations));
 }
 
 #[test]

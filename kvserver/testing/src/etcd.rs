@@ -26,7 +26,7 @@ pub fn framed(message: &impl Message) -> Bytes {
     bytes.freeze()
 }
 
-fn broken(error: h2::Error) -> CallError {
+fn transport_error(error: h2::Error) -> CallError {
     (u16::MAX, error.to_string())
 }
 
@@ -120,7 +120,7 @@ impl Client {
         metadata: &[(&str, &str)],
         message: &impl Message,
     ) -> Result<A, CallError> {
-        let mut stream = self.try_open(method, metadata).await.map_err(broken)?;
+        let mut stream = self.try_open(method, metadata).await.map_err(transport_error)?;
         // If this fails, so does reading the response.
         let _ = stream.requests.send_data(framed(message), true);
         let response = stream.next().await?.expect("the server answers");
@@ -158,7 +158,7 @@ impl Stream {
     /// Returns the next response, or `None` if the stream ended successfully.
     pub async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, CallError> {
         if let Some(response) = &mut self.response {
-            let response = response.await.map_err(broken)?;
+            let response = response.await.map_err(transport_error)?;
             self.response = None;
             if let Some(error) = call_error(response.headers()) {
                 return Err(error);
@@ -176,13 +176,16 @@ impl Stream {
             }
             match responses.data().await {
                 Some(chunk) => {
-                    let chunk = chunk.map_err(broken)?;
-                    responses.flow_control().release_capacity(chunk.len()).map_err(broken)?;
+                    let chunk = chunk.map_err(transport_error)?;
+                    responses.flow_control().release_capacity(chunk.len()).map_err(transport_error)?;
                     self.buffer.extend_from_slice(&chunk);
                 }
                 None => {
-                    let trailers =
-                        responses.trailers().await.map_err(broken)?.expect("the trailers are present");
+                    let trailers = responses
+                        .trailers()
+                        .await
+                        .map_err(transport_error)?
+                        .expect("the trailers are present");
                     return call_error(&trailers).map_or(Ok(None), Err);
                 }
             }

@@ -5,8 +5,8 @@ pub(crate) mod replicated;
 
 pub(crate) use clients::Operations;
 
-use crate::harness::simulate_lone;
-use crate::lone::{LoneWorld, SERVER};
+use crate::harness::simulate_single_server;
+use crate::lone::{SERVER, SingleServerWorld};
 use crate::setup::Setup;
 use adversary::{Adversary, Dice, Target};
 use clients::Clients;
@@ -18,30 +18,40 @@ use std::time::Duration;
 
 pub(crate) fn single_server(seed: u64) -> Run {
     const NAME: &str = "lab1_11_adversary";
-    simulate_lone(seed, Setup::new(NAME, 1), async move |lone| {
+    simulate_single_server(seed, Setup::new(NAME, 1), async move |world| {
         let milestones = vec![Action::Invoke, Action::Return, Action::Executed, Action::PutRecvd];
-        let repeats = seed.is_multiple_of(2);
-        let target =
-            Target { groups: vec![vec![SERVER]], milestones, election: None, restart: None, repeats };
-        let adversary = Adversary::new(&lone.sim, target);
+        let allows_duplicates = seed.is_multiple_of(2);
+        let target = Target {
+            groups: vec![vec![SERVER]],
+            milestones,
+            election: None,
+            restart: None,
+            repeats: allows_duplicates,
+        };
+        let adversary = Adversary::new(&world.sim, target);
         let mut conduct = Conduct::new(Limits { waiting: usize::MAX, no_quorum: Duration::from_secs(600) });
         adversary.monitor(Box::new(move |record| conduct.observe(record)));
         let dice = Dice::new(seed, NAME);
-        let clients = Clients::new(&lone.sim, &adversary, dice, &lone.unanswered, repeats, &Rc::default());
-        adversary.supervise(Box::pin(attack_single_server(lone, adversary.clone(), clients))).await
+        let clients =
+            Clients::new(&world.sim, &adversary, dice, &world.unanswered, allows_duplicates, &Rc::default());
+        adversary.supervise(Box::pin(attack_single_server(world, adversary.clone(), clients))).await
     })
 }
 
-async fn attack_single_server(lone: LoneWorld, adversary: Adversary, clients: Clients) -> ScenarioResult {
+async fn attack_single_server(
+    world: SingleServerWorld,
+    adversary: Adversary,
+    clients: Clients,
+) -> ScenarioResult {
     for _ in 0..16 {
         let workload = clients.start(&[SERVER], true);
         adversary.attack();
         for _ in 0..4 {
             adversary.after(SERVER.into(), Action::Executed, clients.dice.draw(1..=20), 1_000).await;
             // An overloaded server refuses requests.
-            lone.refuse_all();
+            world.refuse_all();
             adversary.sleep_ms(clients.dice.pick(&[0, 0, 100, 1_100])).await;
-            lone.serve();
+            world.serve();
         }
         adversary.heal();
         workload.finish(clients::SETTLE_MS).await?;

@@ -8,14 +8,14 @@ use scenario::{Expectation, ScenarioResult, unmet};
 pub(crate) const DESIGN: &str = "the course's design";
 
 /// Returns an unmet expectation of the course's design, for which no record is evidence.
-pub(crate) fn unmet_design(actual: impl Into<String>, expected: impl Into<String>) -> Expectation {
+pub(crate) fn design_violation(actual: impl Into<String>, expected: impl Into<String>) -> Expectation {
     unmet(DESIGN, actual, expected, Vec::new())
 }
 
 /// Returns the result of an operation that was expected to succeed.
 pub fn ok<T>(operation: &str, result: Result<T, KvError>) -> Result<T, Expectation> {
     result.map_err(|error| {
-        unmet_design(
+        design_violation(
             format!("`{operation}` failed: {error}."),
             "It should have succeeded: a quorum of servers was available, and the client had enough time.",
         )
@@ -27,7 +27,7 @@ pub(crate) fn check_value(operation: &str, actual: &str, expected: &str) -> Scen
     if actual == expected {
         return Ok(());
     }
-    Err(unmet_design(
+    Err(design_violation(
         format!("`{operation}` returned {}.", quote_truncated(actual)),
         format!(
             "It should have returned {}; nothing else has been written since.",

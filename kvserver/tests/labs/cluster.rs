@@ -33,16 +33,17 @@ pub struct Cluster {
     running: Rc<RefCell<BTreeMap<Server, KvServer>>>,
     /// The number of clients so far.
     pub(crate) clients: Rc<Cell<u32>>,
-    helper: Rc<dyn Host>,
+    helper_host: Rc<dyn Host>,
     pub(crate) counts: Counts,
 }
 
 impl Cluster {
     /// Starts all servers.
     pub(crate) fn start(sim: Sim, setup: Setup, counts: Counts) -> Self {
-        let helper = sim.start(Node::Client(0));
+        let helper_host = sim.start(Node::Client(0));
         let setup = Rc::new(setup);
-        let cluster = Cluster { sim, setup, running: Rc::default(), clients: Rc::default(), helper, counts };
+        let cluster =
+            Cluster { sim, setup, running: Rc::default(), clients: Rc::default(), helper_host, counts };
         cluster.all().into_iter().for_each(|server| cluster.start_server(server));
         cluster
     }
@@ -52,13 +53,13 @@ impl Cluster {
         let host = self.sim.start(me.into());
         let recorder = host.recorder().clone();
         let last = Rc::new(move || recorder.last());
-        let raft_end = |to: Server| {
+        let raft_connection = |to: Server| {
             let wire = self.sim.wire(me.into(), to.into(), RAFT, raft::describe);
             End::over_wire(me.into(), last.clone(), wire)
         };
         let peers = self.all().into_iter().filter(|to| *to != me).map(|to| PeerEnds {
             server: to,
-            raft: raft_end(to),
+            raft: raft_connection(to),
             kv: connect(&self.sim, &host, to),
         });
         let config = self.setup.config();
@@ -220,7 +221,7 @@ impl Cluster {
 
     /// Returns a node for tasks that restart servers. Such a task must not run on the server that crashes.
     pub(crate) fn helper_host(&self) -> Rc<dyn Host> {
-        self.helper.clone()
+        self.helper_host.clone()
     }
 
     /// Forwards a request on behalf of a server that the test simulates.

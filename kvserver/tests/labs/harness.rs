@@ -1,7 +1,7 @@
 //! Runs scenarios in a simulated world and judges their traces.
 
 use crate::cluster::Cluster;
-use crate::lone::LoneWorld;
+use crate::lone::SingleServerWorld;
 use crate::setup::Setup;
 use monitors::kv::Counts;
 use raft::core::Durability;
@@ -30,9 +30,9 @@ fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> Scen
 
 /// Runs a scenario on the single server of lab 1. That server has no log, so the rule on committed operations (K4) does
 /// not apply.
-pub(crate) fn simulate_lone<F, T>(seed: u64, setup: Setup, main: F) -> Run
+pub(crate) fn simulate_single_server<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
-    F: FnOnce(LoneWorld) -> T + 'static,
+    F: FnOnce(SingleServerWorld) -> T + 'static,
     T: Future<Output = ScenarioResult> + 'static,
 {
     let setting = setup.setting(seed, Durability::Assumed, &["K4"]);
@@ -41,6 +41,6 @@ where
     scenario::judged(
         setting,
         move |record| observer.borrow_mut().observe(record),
-        move |sim| main(LoneWorld::start(sim, unanswered)),
+        move |sim| main(SingleServerWorld::start(sim, unanswered)),
     )
 }

@@ -4,10 +4,10 @@
 mod retries;
 
 use crate::adversary;
-use crate::check::{check_value, describe, ok, unmet_design};
+use crate::check::{check_value, describe, design_violation, ok};
 use crate::client::{Client, connect};
-use crate::harness::simulate_lone;
-use crate::lone::{LoneWorld, SERVER};
+use crate::harness::simulate_single_server;
+use crate::lone::{SERVER, SingleServerWorld};
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use futures::future::join;
@@ -23,8 +23,8 @@ use tracecheck::Witness;
 /// The scenarios, from easy to hard.
 #[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, rules, sentence, seeded, run| {
-        Scenario { name, part: "lab1", sentence, source: "Lab 1", points, rules, seeded, run }
+    let scenario = |name, points, rules, sentence, is_seeded, run| {
+        Scenario { name, part: "lab1", sentence, source: "Lab 1", points, rules, seeded: is_seeded, run }
     };
     vec![
         scenario("lab1_01_basic", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
@@ -61,8 +61,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 }
 
 fn basic(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_01_basic", 1), async |lone| {
-        let mut client = lone.client(Patience::default());
+    simulate_single_server(seed, Setup::new("lab1_01_basic", 1), async |world| {
+        let mut client = world.client(Patience::default());
         check_value("get a", &ok("get a", client.get("a").await)?, "")?;
         ok("put a 1", client.put("a", "1").await)?;
         ok("append a 2", client.append("a", "2").await)?;
@@ -73,22 +73,22 @@ fn basic(seed: u64) -> Run {
         check_value("get a", &ok("get a", client.get("a").await)?, "3")?;
         ok("delete a", client.delete("a").await)?;
         check_value("get a", &ok("get a", client.get("a").await)?, "")?;
-        check_empty_values(&lone, &mut client).await?;
+        check_empty_values(&world, &mut client).await?;
         client.stop();
         Ok(())
     })
 }
 
 /// Checks that a key that was never written reads as empty, and that a key with an empty value uses no memory.
-async fn check_empty_values(lone: &LoneWorld, client: &mut Client) -> ScenarioResult {
+async fn check_empty_values(world: &SingleServerWorld, client: &mut Client) -> ScenarioResult {
     const KEY: &str = "a-key-that-nobody-wrote-before";
     ok("cas from the empty value", client.cas(KEY, "", "b").await)?;
     check_value("get", &ok("get", client.get(KEY).await)?, "b")?;
-    let before = lone.server.bytes();
+    let before = world.server.bytes();
     ok("put the empty value", client.put(KEY, "").await)?;
-    let after = lone.server.bytes();
+    let after = world.server.bytes();
     if after + KEY.len() / 2 > before {
-        return Err(unmet_design(
+        return Err(design_violation(
             format!(
                 "After `put {KEY} \"\"` the server's state is {after} bytes; before, with a value for that key, it \
                  was {before}."
@@ -100,21 +100,22 @@ async fn check_empty_values(lone: &LoneWorld, client: &mut Client) -> ScenarioRe
 }
 
 fn many_clients(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_02_many_clients", 1), async |lone| {
-        let workload = Workload::start_lone(&lone, 10, Mix::default());
-        lone.sleep_ms(1_000).await;
+    simulate_single_server(seed, Setup::new("lab1_02_many_clients", 1), async |world| {
+        let workload = Workload::start_single_server(&world, 10, Mix::default());
+        world.sleep_ms(1_000).await;
         workload.finish(2_000).await
     })
 }
 
 fn unreliable(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new("lab1_03_unreliable", 1) };
-    simulate_lone(seed, setup, async |lone| {
-        let workload = Workload::start_lone(&lone, 5, Mix { keys: 2, appends: 900, ..Mix::default() });
-        lone.sleep_ms(4_000).await;
+    simulate_single_server(seed, setup, async |world| {
+        let workload =
+            Workload::start_single_server(&world, 5, Mix { keys: 2, appends: 900, ..Mix::default() });
+        world.sleep_ms(4_000).await;
         workload.finish(20_000).await?;
         if workload.completed() < 20 {
-            return Err(unmet_design(
+            return Err(design_violation(
                 format!("Five clients completed {} operations in 4 s.", workload.completed()),
                 "They should complete at least 20, even though 10% of requests and 10% of replies are lost.",
             ));
@@ -124,25 +125,25 @@ fn unreliable(seed: u64) -> Run {
 }
 
 /// Runs an operation. All replies are lost during its first 700 ms.
-async fn with_lost_replies<T>(lone: &LoneWorld, operation: impl Future<Output = T>) -> T {
-    lone.update_links(|link| link.lose_replies = 1_000);
+async fn with_lost_replies<T>(world: &SingleServerWorld, operation: impl Future<Output = T>) -> T {
+    world.update_links(|link| link.lose_replies = 1_000);
     let heal = async {
-        lone.sleep_ms(700).await;
-        lone.update_links(|link| link.lose_replies = 0);
+        world.sleep_ms(700).await;
+        world.update_links(|link| link.lose_replies = 0);
     };
     join(operation, heal).await.0
 }
 
 fn lost_reply(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_04_lost_reply", 1), async |lone| {
-        let mut client = lone.client(Patience::default());
+    simulate_single_server(seed, Setup::new("lab1_04_lost_reply", 1), async |world| {
+        let mut client = world.client(Patience::default());
         ok("append a x", client.append("a", "x").await)?;
         for round in 0..5 {
-            let result = with_lost_replies(&lone, client.append("a", &round.to_string())).await;
+            let result = with_lost_replies(&world, client.append("a", &round.to_string())).await;
             ok("append a", result)?;
         }
         check_value("get a", &ok("get a", client.get("a").await)?, "x01234")?;
-        let swapped = with_lost_replies(&lone, client.cas("a", "x01234", "y")).await;
+        let swapped = with_lost_replies(&world, client.cas("a", "x01234", "y")).await;
         // The swap was executed, but the reply was lost. The retry must get the same result, even though the key now
         // has a different value (K5).
         ok("cas a x01234 y", swapped)?;
@@ -155,10 +156,10 @@ fn lost_reply(seed: u64) -> Run {
 fn duplicate_requests(seed: u64) -> Run {
     let setup =
         Setup { link: Link::unreliable().duplicating(500), ..Setup::new("lab1_05_duplicate_requests", 1) };
-    simulate_lone(seed, setup, async |lone| {
+    simulate_single_server(seed, setup, async |world| {
         let mix = Mix { keys: 1, gets: 300, appends: 1_000, swaps: 0, pause_ms: 10, bytes: 0 };
-        let workload = Workload::start_lone(&lone, 3, mix);
-        lone.sleep_ms(2_000).await;
+        let workload = Workload::start_single_server(&world, 3, mix);
+        world.sleep_ms(2_000).await;
         workload.finish(20_000).await
     })
 }
@@ -166,33 +167,33 @@ fn duplicate_requests(seed: u64) -> Run {
 fn late_duplicates(seed: u64) -> Run {
     let setup =
         Setup { link: Link::reordering().duplicating(300), ..Setup::new("lab1_06_late_duplicates", 1) };
-    simulate_lone(seed, setup, async |lone| {
+    simulate_single_server(seed, setup, async |world| {
         let mix = Mix { keys: 2, gets: 300, appends: 700, swaps: 0, pause_ms: 5, bytes: 0 };
-        let workload = Workload::start_lone(&lone, 4, mix);
+        let workload = Workload::start_single_server(&world, 4, mix);
         // Requests are slow and replies are fast, so a duplicate often arrives after the client's next operation.
-        lone.update_links(|link| link.late_replies = (0, 0..=0));
-        lone.update_request_links(|link| {
+        world.update_links(|link| link.late_replies = (0, 0..=0));
+        world.update_request_links(|link| {
             link.delay_ns = 0..=600_000_000;
             link.duplicate_requests = 500;
         });
-        lone.sleep_ms(8_000).await;
-        lone.update_links(|link| *link = Link::reliable());
+        world.sleep_ms(8_000).await;
+        world.update_links(|link| *link = Link::reliable());
         workload.finish(20_000).await
     })
 }
 
 fn unknown_outcome(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_07_unknown_outcome", 1), async |lone| {
+    simulate_single_server(seed, Setup::new("lab1_07_unknown_outcome", 1), async |world| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
-        let mut client = lone.client(patience);
+        let mut client = world.client(patience);
         ok("put a 1", client.put("a", "1").await)?;
-        lone.update_links(|link| link.cut = true);
-        let before = lone.sim.now();
+        world.update_links(|link| link.cut = true);
+        let before = world.sim.now();
         let result = client.put("a", "2").await;
-        let elapsed_ms = (lone.sim.now() - before).as_millis();
+        let elapsed_ms = (world.sim.now() - before).as_millis();
         if !matches!(result, Err(KvError::Unknown { .. })) {
             let actual = result.as_ref().map_or_else(ToString::to_string, |()| "success".to_owned());
-            let failure = unmet_design(
+            let failure = design_violation(
                 format!("The server was unreachable, but the result of the client's put was: {actual}."),
                 "The client should report an unknown outcome, because once a request has been sent, the server may \
                  have executed it.",
@@ -201,17 +202,17 @@ fn unknown_outcome(seed: u64) -> Run {
             return Err(if result.is_ok() { failure.losing_data() } else { failure });
         }
         if !(5_000..=6_000).contains(&elapsed_ms) {
-            return Err(unmet_design(
+            return Err(design_violation(
                 format!("The client gave up on its put after {elapsed_ms} ms."),
                 "It should keep retrying until `patience.operation` (5,000 ms) has elapsed, but not much longer.",
             ));
         }
-        lone.update_links(|link| link.cut = false);
+        world.update_links(|link| link.cut = false);
         ok("get a", client.get("a").await)?;
         client.stop();
-        one_lost_reply(&lone).await?;
-        lost_reply_of_the_only_attempt(&lone).await?;
-        lost_reply_then_refusals(&lone).await
+        one_lost_reply(&world).await?;
+        lost_reply_of_the_only_attempt(&world).await?;
+        lost_reply_then_refusals(&world).await
     })
 }
 
@@ -222,17 +223,17 @@ fn drop_replies(link: &mut Link) {
 }
 
 /// Checks that a client retries soon after a lost reply, long before the whole operation times out.
-async fn one_lost_reply(lone: &LoneWorld) -> ScenarioResult {
-    let mut client = lone.client(Patience::default());
+async fn one_lost_reply(world: &SingleServerWorld) -> ScenarioResult {
+    let mut client = world.client(Patience::default());
     ok("get a", client.get("a").await)?;
-    lone.update_links(drop_replies);
+    world.update_links(drop_replies);
     let heal = async {
-        lone.sleep_ms(1_000).await;
-        lone.update_links(|link| *link = Link::reliable());
+        world.sleep_ms(1_000).await;
+        world.update_links(|link| *link = Link::reliable());
     };
     let (result, ()) = join(client.put("a", "3"), heal).await;
     if result.is_err() {
-        return Err(unmet_design(
+        return Err(design_violation(
             "The reply to a put was lost. The client gave up after 60 s, even though the network recovered after 1 \
              s.",
             "It should have retried after 4 s: `patience.attempt` limits the wait for a single reply, while \
@@ -244,24 +245,24 @@ async fn one_lost_reply(lone: &LoneWorld) -> ScenarioResult {
 }
 
 /// The client has time for only one attempt, and its reply is lost. Rule K6 checks the result: the put was executed.
-async fn lost_reply_of_the_only_attempt(lone: &LoneWorld) -> ScenarioResult {
+async fn lost_reply_of_the_only_attempt(world: &SingleServerWorld) -> ScenarioResult {
     let patience = Patience { operation: Duration::from_secs(1), ..Patience::default() };
-    let mut client = lone.client(patience);
+    let mut client = world.client(patience);
     ok("get a", client.get("a").await)?;
-    lone.update_links(drop_replies);
+    world.update_links(drop_replies);
     // Any result except "failed" is correct.
     let _ = client.put("a", "brief").await;
-    lone.update_links(|link| *link = Link::reliable());
+    world.update_links(|link| *link = Link::reliable());
     client.stop();
     Ok(())
 }
 
 /// Checks that a client remembers that its first request may have been executed, even if all later ones are refused.
-async fn lost_reply_then_refusals(lone: &LoneWorld) -> ScenarioResult {
+async fn lost_reply_then_refusals(world: &SingleServerWorld) -> ScenarioResult {
     let patience = Patience { operation: Duration::from_secs(10), ..Patience::default() };
-    let mut client = lone.client(patience);
+    let mut client = world.client(patience);
     ok("get a", client.get("a").await)?;
-    let first = lone.ignore_first_then_refuse();
+    let first = world.ignore_first_then_refuse();
     let result = client.put("a", "4").await;
     if !matches!(result, Err(KvError::Unknown { .. })) {
         let failure = unmet(
@@ -286,9 +287,9 @@ fn memory(seed: u64) -> Run {
     // Recording is off, because the records would need more memory than the server's state.
     let options = Options { record: false, limit: Duration::from_secs(3_600), ..Options::default() };
     let setup = Setup { options, ..Setup::new("lab1_08_memory", 1) };
-    simulate_lone(seed, setup, async |lone| {
-        let host = lone.sim.start(Node::Client(1));
-        let remote = Remote::new(host.clone(), SERVER, connect(&lone.sim, &host, SERVER));
+    simulate_single_server(seed, setup, async |world| {
+        let host = world.sim.start(Node::Client(1));
+        let remote = Remote::new(host.clone(), SERVER, connect(&world.sim, &host, SERVER));
         // Large values, so that a server that stores the result of each client's last get exceeds the limit.
         let padding = "x".repeat(1_000);
         for client_id in 1..=CLIENTS {
@@ -305,14 +306,14 @@ fn memory(seed: u64) -> Run {
                 }
             }
         }
-        let bytes_per_client = lone.server.bytes() as u64 / u64::from(CLIENTS);
+        let bytes_per_client = world.server.bytes() as u64 / u64::from(CLIENTS);
         if bytes_per_client <= MAX_BYTES_PER_CLIENT {
             return Ok(());
         }
-        Err(unmet_design(
+        Err(design_violation(
             format!(
                 "After serving {CLIENTS} clients, the server's state is {} bytes, or {bytes_per_client} per client.",
-                lone.server.bytes()
+                world.server.bytes()
             ),
             format!(
                 "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each client's last \
@@ -323,7 +324,7 @@ fn memory(seed: u64) -> Run {
 }
 
 fn unexpected_response(request: &Request, response: Option<Response>) -> Expectation {
-    unmet_design(
+    design_violation(
         format!(
             "The `{}` from client {} was {}.",
             request.call,

@@ -6,7 +6,7 @@ mod timeouts;
 mod waiting;
 
 use crate::adversary::replicated;
-use crate::check::{check_value, ok, unmet_design};
+use crate::check::{check_value, design_violation, ok};
 use crate::cluster::Cluster;
 use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
@@ -24,8 +24,8 @@ const SETTLE_MS: u64 = 15_000;
 /// The scenarios, from easy to hard.
 #[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, seeded, run| {
-        Scenario { name, part: "lab3a", sentence, source, points, rules, seeded, run }
+    let scenario = |name, points, source, rules, sentence, is_seeded, run| {
+        Scenario { name, part: "lab3a", sentence, source, points, rules, seeded: is_seeded, run }
     };
     vec![
         scenario("lab3a_01_basic", 2, "the course's design", &["C1", "K1", "K2", "K3", "K4", "K5", "K6", "K7"],
@@ -236,25 +236,26 @@ fn restart_catches_up(seed: u64) -> Run {
         let mut client = cluster.client(coordinator);
         let mut rng = cluster.sim.stream("waits");
         for round in 0..8 {
-            let restarted = cluster.others(&[coordinator])[round % 2];
-            cluster.crash(restarted);
+            let restarted_server = cluster.others(&[coordinator])[round % 2];
+            cluster.crash(restarted_server);
             for n in 0..5 {
                 ok("append a", client.append("a", &format!("{n} ")).await)?;
             }
             cluster.sleep_ms(rng.draw(100..=300)).await;
-            let calls = || cluster.sim.sent_by(restarted.into(), kvclient::protocol::SERVICE).rpcs;
+            let calls = || cluster.sim.sent_by(restarted_server.into(), kvclient::protocol::SERVICE).rpcs;
             let before = calls();
-            cluster.start_server(restarted);
+            cluster.start_server(restarted_server);
             cluster.sleep_ms(JOIN_MS).await;
             let commit = |server: Server| cluster.commit_index(server);
-            let joined = cluster.server(restarted).is_some_and(|server| server.raft().has_joined());
-            if commit(restarted) < commit(coordinator) || !joined {
+            let has_joined =
+                cluster.server(restarted_server).is_some_and(|server| server.raft().has_joined());
+            if commit(restarted_server) < commit(coordinator) || !has_joined {
                 return Err(unmet(
                     "the course's design, server_join",
                     format!(
-                        "{JOIN_MS} ms after its restart, {restarted} has commit index {}, but the coordinator \
-                         {coordinator} has {}. {restarted} has {} itself.",
-                        commit(restarted),
+                        "{JOIN_MS} ms after its restart, {restarted_server} has commit index {}, but the coordinator \
+                         {coordinator} has {}. {restarted_server} has {} itself.",
+                        commit(restarted_server),
                         commit(coordinator),
                         if calls() > before { "announced" } else { "not announced" }
                     ),
@@ -288,7 +289,7 @@ fn speed(seed: u64) -> Run {
         if average_us <= 33_000 {
             return Ok(());
         }
-        Err(unmet_design(
+        Err(design_violation(
             format!("A thousand operations took an average of {} ms each.", average_us / 1_000),
             "They should take at most 33 ms. Forward and replicate an operation as soon as it arrives, not on the \
              next heartbeat.",

@@ -22,8 +22,8 @@ const SETTLE_MS: u64 = 15_000;
 /// The scenarios, from easy to hard.
 #[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, seeded, run| {
-        Scenario { name, part: "lab3b", sentence, source, points, rules, seeded, run }
+    let scenario = |name, points, source, rules, sentence, is_seeded, run| {
+        Scenario { name, part: "lab3b", sentence, source, points, rules, seeded: is_seeded, run }
     };
     vec![
         scenario("lab3b_01_log_is_compacted", 4, "§7", &["K5", "L10"],
@@ -153,7 +153,11 @@ fn snapshot_is_small(seed: u64) -> Run {
 }
 
 /// Appends `count` values to a key and returns the key's value. A hundred values exceed the log size limit.
-async fn fill(cluster: &Cluster, server: Server, count: u32) -> Result<String, scenario::Expectation> {
+async fn append_values(
+    cluster: &Cluster,
+    server: Server,
+    count: u32,
+) -> Result<String, scenario::Expectation> {
     let mut client = cluster.client(server);
     let mut contents = ok("get a", client.get("a").await)?;
     for n in 0..count {
@@ -181,7 +185,7 @@ fn recovery(seed: u64) -> Run {
         let servers = cluster.all();
         for round in 0..3 {
             let before = cluster.counts.snapshots.get();
-            let contents = fill(&cluster, servers[round], 100).await?;
+            let contents = append_values(&cluster, servers[round], 100).await?;
             if round == 1 && before > 0 && cluster.counts.snapshots.get() == before {
                 check_snapshots_resume(&cluster).await?;
             }
@@ -222,9 +226,9 @@ fn lagging_server(seed: u64) -> Run {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
-        let lagging = cluster.others(&[coordinator])[0];
-        cluster.isolate(lagging);
-        let contents = fill(&cluster, coordinator, 100).await?;
+        let lagging_server = cluster.others(&[coordinator])[0];
+        cluster.isolate(lagging_server);
+        let contents = append_values(&cluster, coordinator, 100).await?;
         cluster.sim.heal_all(&servers);
         cluster.sleep_ms(1_000).await;
         // Now the quorum requires the server that was cut off, which may also become the coordinator.
@@ -248,12 +252,12 @@ fn executed_once(seed: u64) -> Run {
         let swap = swap_client.invoke(swap);
         swap_client.send(&swap, coordinator, 1).await;
         cluster.sleep_ms(100).await;
-        let mut contents = fill(&cluster, coordinator, 60).await?;
+        let mut contents = append_values(&cluster, coordinator, 60).await?;
         for _ in 0..20 {
             if cluster.counts.snapshots.get() >= 3 {
                 break;
             }
-            contents = fill(&cluster, coordinator, 20).await?;
+            contents = append_values(&cluster, coordinator, 20).await?;
         }
         cluster.sleep_ms(100).await;
         if cluster.counts.snapshots.get() < 3 {
@@ -331,26 +335,26 @@ fn large_snapshot(seed: u64) -> Run {
             ok("put", client.put(&format!("large{n}"), &"x".repeat(1_000)).await)?;
         }
         client.stop();
-        let lagging = cluster.others(&[coordinator])[0];
-        cluster.isolate(lagging);
+        let lagging_server = cluster.others(&[coordinator])[0];
+        cluster.isolate(lagging_server);
         let mix = Mix { keys: 3, gets: 0, appends: 0, swaps: 0, pause_ms: 30, bytes: 100 };
         let workload = Workload::start(&cluster, 3, mix);
         cluster.sleep_ms(500).await;
         cluster.sim.heal_all(&servers);
         let commit = |server| cluster.commit_index(server);
-        let missed = commit(coordinator);
+        let target_index = commit(coordinator);
         cluster.sleep_ms(1_500).await;
-        if commit(lagging) < missed {
+        if commit(lagging_server) < target_index {
             return Err(unmet(
                 "§7",
                 format!(
-                    "{lagging} was reconnected 1.5 s ago, but has committed only {} of the {missed} entries that were \
-                     committed at that time.",
-                    commit(lagging)
+                    "{lagging_server} was reconnected 1.5 s ago, but has committed only {} of the {target_index} \
+                     entries that were committed at that time.",
+                    commit(lagging_server)
                 ),
                 "A snapshot transfer should finish before the next snapshot replaces it. That is why the log is \
                  allowed to grow to the size of the last snapshot.",
-                cluster.witnesses(&[lagging]),
+                cluster.witnesses(&[lagging_server]),
             ));
         }
         workload.finish(SETTLE_MS).await
@@ -386,7 +390,7 @@ fn many_sessions(seed: u64) -> Run {
             cluster.sleep_ms(30).await;
             pending.push((raw_client, request));
         }
-        fill(&cluster, coordinator, 100).await?;
+        append_values(&cluster, coordinator, 100).await?;
         cluster.sleep_ms(100).await;
         cluster.restart_all();
         for (raw_client, request) in pending {

@@ -87,8 +87,9 @@ fn torn_write(seed: u64) -> Run {
         let mut rng = disk.sim.stream("log");
         write_batches(&mut log, &mut rng, 30);
         for_each_crash_point(&disk, &log, async |crash_point| {
-            let intact = log.power_cut(crash_point, |_| true);
-            let last = intact.written.last().map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
+            let intact_image = log.power_cut(crash_point, |_| true);
+            let last =
+                intact_image.written.last().map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
             let end = rng.draw(*last.start() as u64..=*last.end() as u64) as usize;
             let image = log.power_cut(crash_point, |byte| byte < end);
             disk.recover(&image).await.check_crash_recovery(&image, "The power failed")
@@ -169,10 +170,10 @@ fn missing_segment(seed: u64) -> Run {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         write_batches(&mut log, &mut rng, 60);
-        let intact = log.power_cut(log.changes(), |_| true);
-        let last = intact.written.last().map_or(1, |batch| batch.segment);
-        for missing in intact.segments[0].number + 1..=last {
-            let mut image = intact.clone();
+        let intact_image = log.power_cut(log.changes(), |_| true);
+        let last = intact_image.written.last().map_or(1, |batch| batch.segment);
+        for missing in intact_image.segments[0].number + 1..=last {
+            let mut image = intact_image.clone();
             // The kit reads segments up to the first gap.
             image.segments.retain(|segment| segment.number < missing);
             disk.recover(&image).await.check_missing_segment(&image, missing)?;
@@ -191,10 +192,10 @@ fn bit_flip(seed: u64) -> Run {
             // Start with a server that has not written any commands yet.
             for batches in [0, 40] {
                 write_batches(&mut log, &mut rng, batches);
-                let intact = log.power_cut(log.changes(), |_| true);
-                for batch in &intact.written {
+                let intact_image = log.power_cut(log.changes(), |_| true);
+                for batch in &intact_image.written {
                     let offset = rng.draw(0..=batch.bytes.len() as u64 - 1) as usize;
-                    let mut image = intact.clone();
+                    let mut image = intact_image.clone();
                     let bytes = segment_mut(&mut image, batch.segment);
                     bytes[batch.begin + offset] ^= 1 << rng.draw(0..=7);
                     disk.recover(&image).await.check_damage_reported(&image, batch)?;
@@ -205,9 +206,9 @@ fn bit_flip(seed: u64) -> Run {
         // The checksum is correct, but the content is not.
         let mut log = new_log(seed, true);
         write_batches(&mut log, &mut rng, 20);
-        let intact = log.power_cut(log.changes(), |_| true);
-        for batch in &intact.written {
-            disk.check_invalid_records(&intact, batch).await?;
+        let intact_image = log.power_cut(log.changes(), |_| true);
+        for batch in &intact_image.written {
+            disk.check_invalid_records(&intact_image, batch).await?;
         }
         Ok(())
     })
@@ -215,11 +216,11 @@ fn bit_flip(seed: u64) -> Run {
 
 /// Flips bits after the end of a log, where they do no harm.
 async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -> ScenarioResult {
-    let intact = log.power_cut(log.changes(), |_| true);
-    let Some(last) = intact.written.last() else { return Ok(()) };
+    let intact_image = log.power_cut(log.changes(), |_| true);
+    let Some(last) = intact_image.written.last() else { return Ok(()) };
     let end = last.begin + last.bytes.len().next_multiple_of(8);
     for _ in 0..20 {
-        let mut image = intact.clone();
+        let mut image = intact_image.clone();
         let bytes = segment_mut(&mut image, last.segment);
         if end < bytes.len() {
             let offset = rng.draw(end as u64..=bytes.len() as u64 - 1) as usize;

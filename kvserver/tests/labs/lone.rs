@@ -19,7 +19,7 @@ pub(crate) const SERVER: Server = Server(1);
 
 /// A server and its clients. Clones share the same state.
 #[derive(Clone)]
-pub(crate) struct LoneWorld {
+pub(crate) struct SingleServerWorld {
     pub(crate) sim: Sim,
     host: Rc<dyn Host>,
     pub(crate) server: LoneServer,
@@ -27,13 +27,13 @@ pub(crate) struct LoneWorld {
     pub(crate) unanswered: Rc<RefCell<Unanswered>>,
 }
 
-impl LoneWorld {
+impl SingleServerWorld {
     pub(crate) fn start(sim: Sim, unanswered: Rc<RefCell<Unanswered>>) -> Self {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
-        let lone = LoneWorld { sim, host, server, clients: Rc::default(), unanswered };
-        lone.serve();
-        lone
+        let world = SingleServerWorld { sim, host, server, clients: Rc::default(), unanswered };
+        world.serve();
+        world
     }
 
     /// Lets the student's server answer all requests from now on.
@@ -52,15 +52,15 @@ impl LoneWorld {
     /// Stops executing requests: the server never responds to the first one, and refuses the rest. Returns a cell that
     /// is set to the first request's position in the trace when that request arrives.
     pub(crate) fn ignore_first_then_refuse(&self) -> Rc<Cell<Option<Stamp>>> {
-        let first: Rc<Cell<Option<Stamp>>> = Rc::default();
-        self.set_handlers(RefusingServer { host: self.host.clone(), first: first.clone() });
-        first
+        let first_arrival: Rc<Cell<Option<Stamp>>> = Rc::default();
+        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival: first_arrival.clone() });
+        first_arrival
     }
 
     /// Makes the server refuse every request immediately from now on.
     pub(crate) fn refuse_all(&self) {
-        let first = Rc::new(Cell::new(self.host.recorder().last()));
-        self.set_handlers(RefusingServer { host: self.host.clone(), first });
+        let first_arrival = Rc::new(Cell::new(self.host.recorder().last()));
+        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival });
     }
 
     /// Starts the next client.
@@ -94,15 +94,15 @@ impl LoneWorld {
 #[derive(Clone)]
 struct RefusingServer {
     host: Rc<dyn Host>,
-    first: Rc<Cell<Option<Stamp>>>,
+    first_arrival: Rc<Cell<Option<Stamp>>>,
 }
 
 impl Handlers for RefusingServer {
     async fn request(&self, Request { op, call }: Request) -> Response {
         let record = |event| self.host.recorder().record(event, None, None);
         let arrival = record(if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
-        if self.first.get().is_none() {
-            self.first.set(Some(arrival));
+        if self.first_arrival.get().is_none() {
+            self.first_arrival.set(Some(arrival));
             return std::future::pending().await;
         }
         let outcome = KvOutcome::Failed {};

@@ -1,9 +1,9 @@
 //! Clients that run random operations until they are stopped. Every value that they write is unique.
 
-use crate::check::unmet_design;
+use crate::check::design_violation;
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::lone::LoneWorld;
+use crate::lone::SingleServerWorld;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, KvOutcome};
 use labrpc::{Host, LocalBoxFuture};
@@ -41,7 +41,7 @@ impl Default for Mix {
 pub(crate) struct Workload {
     sim: Sim,
     is_running: Rc<Cell<bool>>,
-    active: Rc<Cell<u32>>,
+    active_count: Rc<Cell<u32>>,
     completed: Rc<Cell<u32>>,
     unanswered: Rc<RefCell<Unanswered>>,
 }
@@ -58,10 +58,10 @@ impl Workload {
     }
 
     /// Starts clients for the single server of lab 1.
-    pub(crate) fn start_lone(lone: &LoneWorld, clients: u32, mix: Mix) -> Self {
-        let workload = Workload::empty(&lone.sim, &lone.unanswered);
+    pub(crate) fn start_single_server(world: &SingleServerWorld, clients: u32, mix: Mix) -> Self {
+        let workload = Workload::empty(&world.sim, &world.unanswered);
         for n in 0..clients {
-            workload.spawn_client(lone.client(Patience::default()), n, mix);
+            workload.spawn_client(world.client(Patience::default()), n, mix);
         }
         workload
     }
@@ -71,7 +71,7 @@ impl Workload {
         Workload {
             sim: sim.clone(),
             is_running: Rc::new(Cell::new(true)),
-            active: Rc::default(),
+            active_count: Rc::default(),
             completed: Rc::default(),
             unanswered: unanswered.clone(),
         }
@@ -89,7 +89,7 @@ impl Workload {
 
     /// Runs `work` on a client's node. [`finish`](Workload::finish) waits for it.
     pub(crate) fn spawn(&self, host: &dyn Host, work: LocalBoxFuture<'static, ()>) {
-        let active = self.active.clone();
+        let active = self.active_count.clone();
         active.set(active.get() + 1);
         host.spawn(Box::pin(async move {
             work.await;
@@ -138,7 +138,7 @@ impl Workload {
     pub(crate) async fn finish(&self, within_ms: u64) -> ScenarioResult {
         self.stop();
         for _ in 0..within_ms / 10 {
-            if self.active.get() == 0 {
+            if self.active_count.get() == 0 {
                 return Ok(());
             }
             self.sim.sleep(Duration::from_millis(10)).await;
@@ -149,11 +149,11 @@ impl Workload {
         {
             return Err(failure);
         }
-        Err(unmet_design(
+        Err(design_violation(
             format!(
                 "The clients had {within_ms} ms to finish their last operations, but {} of them received no \
                  response in that time.",
-                self.active.get()
+                self.active_count.get()
             ),
             "All servers are running and can reach each other, so every operation should succeed.",
         ))

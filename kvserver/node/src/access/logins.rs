@@ -52,11 +52,11 @@ struct Failures {
 
 /// The attempts for one user from one address.
 struct Attempts {
-    turn: Mutex<()>,
+    attempt_lock: Mutex<()>,
     last_use: Cell<Instant>,
     failures: Cell<Failures>,
     /// The last correct password. HTTP clients send their password with every request.
-    verified: Cell<Option<Fingerprint>>,
+    verified_password: Cell<Option<Fingerprint>>,
     wrong_passwords: RefCell<VecDeque<Fingerprint>>,
 }
 
@@ -71,18 +71,19 @@ pub(super) struct Claim {
 impl Claim {
     /// Returns the ways to read a login. Clients split `name:password` at the first colon, which may be part of the name.
     pub(super) fn candidates(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
-        let combined = format!("{name}:{password}");
+        let login_text = format!("{name}:{password}");
         let claim = |colon: usize| {
-            let name = &combined[..colon];
+            let name = &login_text[..colon];
             Claim {
                 name: name.to_owned(),
-                password: combined[colon + 1..].to_owned(),
+                password: login_text[colon + 1..].to_owned(),
                 user: auth.users.get(name).cloned(),
             }
         };
-        let colons = combined.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
+        let colons =
+            login_text.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
         let claims: Vec<Claim> =
-            colons.filter(|colon| auth.users.contains_key(&combined[..*colon])).map(claim).collect();
+            colons.filter(|colon| auth.users.contains_key(&login_text[..*colon])).map(claim).collect();
         if claims.is_empty() { vec![claim(name.len())] } else { claims }
     }
 }
@@ -94,7 +95,7 @@ type Source = (Option<IpAddr>, Option<String>);
 pub(crate) struct Logins {
     attempts: RefCell<HashMap<Source, Rc<Attempts>>>,
     tokens: RefCell<Tokens>,
-    hashing: Semaphore,
+    hash_permits: Semaphore,
     fingerprint_key: [u8; 32],
 }
 
@@ -103,7 +104,7 @@ impl Default for Logins {
         Logins {
             attempts: RefCell::default(),
             tokens: RefCell::default(),
-            hashing: Semaphore::new(MAX_HASHES),
+            hash_permits: Semaphore::new(MAX_HASHES),
             fingerprint_key: random_bytes(),
         }
     }
@@ -119,7 +120,7 @@ impl Logins {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let _permit = self.hashing.acquire().await;
+        let _permit = self.hash_permits.acquire().await;
         run_blocking(work).await.ok()
     }
 
@@ -156,13 +157,17 @@ impl Logins {
         let attempts = self.attempts((address, user.is_some().then(|| name.clone())));
         let fingerprint = HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
         let is_repeated = || attempts.wrong_passwords.borrow().contains(&fingerprint);
-        let turn = if is_repeated() {
+        let attempt_guard = if is_repeated() {
             None
         } else {
-            Some(timeout(MAX_WAIT, attempts.turn.lock()).await.map_err(|_| AuthError::TooManyAttempts)?)
+            Some(
+                timeout(MAX_WAIT, attempts.attempt_lock.lock())
+                    .await
+                    .map_err(|_| AuthError::TooManyAttempts)?,
+            )
         };
         // The attempt before this one may have had the same password.
-        let Some(_turn) = turn.filter(|_| !is_repeated()) else {
+        let Some(_attempt_guard) = attempt_guard.filter(|_| !is_repeated()) else {
             sleep(FIRST_PAUSE).await;
             return Err(AuthError::LoginFailed);
         };
@@ -173,7 +178,7 @@ impl Logins {
         }
         // The failure is counted first, because the client may hang up instead of waiting for it.
         attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
-        if attempts.verified.get() != Some(fingerprint) {
+        if attempts.verified_password.get() != Some(fingerprint) {
             let password = password.clone();
             let is_match = self.run_off_thread(move || match stored_hash {
                 Some(stored_hash) => {
@@ -188,7 +193,7 @@ impl Logins {
                 wrong_passwords.truncate(MAX_WRONG_PASSWORDS);
                 return Err(AuthError::LoginFailed);
             }
-            attempts.verified.set(Some(fingerprint));
+            attempts.verified_password.set(Some(fingerprint));
         }
         attempts.failures.set(previous);
         Ok(Caller::User {
@@ -205,10 +210,10 @@ impl Logins {
         let now = Instant::now();
         let attempts = by_source.entry(source).or_insert_with(|| {
             Rc::new(Attempts {
-                turn: Mutex::default(),
+                attempt_lock: Mutex::default(),
                 last_use: Cell::new(now),
                 failures: Cell::new(Failures { count: 0, last: now }),
-                verified: Cell::default(),
+                verified_password: Cell::default(),
                 wrong_passwords: RefCell::default(),
             })
         });

@@ -59,8 +59,8 @@ impl Session {
                 return Ok(AuthResponse::Token(token.unwrap_or_default()));
             }
             AuthRequest::Overview => {
-                let viewer = self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
-                let overview = self.with_store(|store| overview(store.auth(), viewer));
+                let user_filter = self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
+                let overview = self.with_store(|store| overview(store.auth(), user_filter));
                 return Ok(AuthResponse::Overview(overview.unwrap_or_default()));
             }
             AuthRequest::Enable | AuthRequest::Change(AuthChange::Enable { .. }) => {
@@ -77,22 +77,24 @@ impl Session {
         };
         let action = audit::describe_change(&change);
         let request = self.node.router.execute_as(&caller, Command::Auth(change));
-        let result = self
-            .lift_auth_error(audit::unless_cancelled(&self.client, &caller, Some(&action), request).await);
+        let result = self.normalize_auth_error(
+            audit::unless_cancelled(&self.client, &caller, Some(&action), request).await,
+        );
         audit::record(&self.client, &caller, &action, &result);
         result.map(|_| AuthResponse::Done)
     }
 }
 
-/// Returns all users and roles, or only those of `viewer`.
-fn overview(auth: &Auth, viewer: Option<&Caller>) -> Overview {
-    let users = auth.users.iter().filter(|(name, _)| viewer.is_none_or(|caller| caller.name() == Some(name)));
+/// Returns all users and roles, or only those of `user_filter`.
+fn overview(auth: &Auth, user_filter: Option<&Caller>) -> Overview {
+    let users =
+        auth.users.iter().filter(|(name, _)| user_filter.is_none_or(|caller| caller.name() == Some(name)));
     let users = users.map(|(name, user)| {
         (name.clone(), UserInfo { roles: user.roles.clone(), password: user.password.is_some() })
     });
     let mut overview = Overview { enabled: auth.enabled, users: users.collect(), roles: auth.roles.clone() };
-    overview
-        .roles
-        .retain(|role, _| viewer.is_none() || overview.users.values().any(|user| user.roles.contains(role)));
+    overview.roles.retain(|role, _| {
+        user_filter.is_none() || overview.users.values().any(|user| user.roles.contains(role))
+    });
     overview
 }

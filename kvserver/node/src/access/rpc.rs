@@ -6,7 +6,7 @@
 
 use crate::access::audit;
 use crate::access::session::Session;
-use crate::replication::access_for;
+use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
@@ -59,12 +59,12 @@ impl Session {
     }
 
     /// Returns a description of a write if the audit log records writes.
-    fn if_audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
+    fn describe_if_audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
         self.node.settings.audit.then(describe).flatten()
     }
 
     /// Reports a denial in the same way, whether the server or the store has noticed it.
-    pub(super) fn lift_auth_error<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
+    pub(super) fn normalize_auth_error<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
         if let Ok(Err(CommandError::Auth(error))) = result { Err(self.error(error)) } else { result }
     }
 }
@@ -72,13 +72,13 @@ impl Session {
 impl NodeRpc for Session {
     async fn operate(self, _: Context, call: KvCall) -> Result<OperationResult, NodeError> {
         let key = Keys::One(call.key().into());
-        let requirement = Requirement::Keys(access_for(&call), &key);
+        let requirement = Requirement::Keys(required_access(&call), &key);
         if call.is_get() {
             let caller = self.authorize(requirement).await?;
             return self.guard_read(requirement, Box::pin(self.node.router.operate_as(&caller, call))).await;
         }
         let caller = self.authorize_write(requirement).await?;
-        let action = self.if_audited(|| audit::describe_call(&call));
+        let action = self.describe_if_audited(|| audit::describe_call(&call));
         let result = match Box::pin(self.node.router.operate_as(&caller, call)).await {
             Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }) if !key.first().is_empty() => {
                 Err(self
@@ -183,11 +183,11 @@ impl NodeRpc for Session {
             }
             (caller, _) => caller?,
         };
-        let audited_command = self.if_audited(|| Some(command.clone()));
+        let audited_command = self.describe_if_audited(|| Some(command.clone()));
         let action = audited_command.as_ref().map(|command| audit::describe_command(command, None));
         let retry = self.has_unused_credentials(&caller).then(|| command.clone());
         let request = Box::pin(self.node.router.execute_as(&caller, command));
-        let result = self.lift_auth_error(
+        let result = self.normalize_auth_error(
             audit::unless_cancelled(&self.client, &caller, action.as_deref(), request).await,
         );
         if let (Err(NodeError::Auth(_)), Some(command)) = (&result, retry) {
@@ -213,7 +213,7 @@ impl NodeRpc for Session {
             let events = Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
             let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
             if !(is_denied && may_retry || self.has_left()) {
-                return self.lift_auth_error(events);
+                return self.normalize_auth_error(events);
             }
             caller = self.authorize(read_access(&keys)).await?;
         }
@@ -356,7 +356,7 @@ impl NodeRpc for Session {
     }
 
     async fn operate_reserved(self, context: Context, call: KvCall) -> Response {
-        match self.reserved.take() {
+        match self.reserved_op.take() {
             Some(op) => Box::pin(Handlers::request(&self, Request { op, call })).await,
             None => self.node().operate_reserved(context, call).await,
         }
@@ -392,7 +392,7 @@ impl Handlers for Session {
                 return server.deny(&request, Response::Done(outcome));
             }
         };
-        let action = self.if_audited(|| audit::describe_call(&request.call));
+        let action = self.describe_if_audited(|| audit::describe_call(&request.call));
         let response = server.request_as(&caller, request).await;
         match (&response, action) {
             (Response::Done(outcome), Some(action)) => {

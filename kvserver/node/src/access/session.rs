@@ -35,7 +35,7 @@ pub(crate) struct State {
     /// The client IDs that were assigned in this session.
     pub(super) client_ids: RefCell<BTreeSet<u32>>,
     /// The operation ID that was reserved in the handshake, until it is used.
-    pub(super) reserved: Cell<Option<Op>>,
+    pub(super) reserved_op: Cell<Option<Op>>,
 }
 
 impl Deref for Session {
@@ -63,7 +63,7 @@ impl Sessions {
             login: OnceCell::new(),
             was_member: Cell::new(false),
             client_ids: RefCell::default(),
-            reserved: Cell::new(None),
+            reserved_op: Cell::new(None),
         }))
     }
 }
@@ -92,7 +92,7 @@ impl Session {
         }
         let reservation = Reservation { lease: self.node.router.client_ids.lease(), status };
         self.client_ids.borrow_mut().insert(reservation.lease.client_id);
-        self.reserved.set(Some(reservation.op()));
+        self.reserved_op.set(Some(reservation.op()));
         Some(reservation)
     }
 
@@ -117,7 +117,7 @@ impl Session {
 
     /// Waits until this server has executed everything that was committed before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), NodeError> {
-        self.node.router.latest().await.map(drop)
+        self.node.router.caught_up_store().await.map(drop)
     }
 
     /// Like [`catch_up`](Self::catch_up), but does not wait for an election.

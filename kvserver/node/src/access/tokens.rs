@@ -48,10 +48,10 @@ impl Tokens {
             return Ok(caller.clone());
         }
         let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        let signed = bytes.split_first_chunk();
-        let signed =
-            signed.filter(|(mac, claims)| !self.key.0.is_empty() && HMAC::verify(claims, &self.key.0, mac));
-        let claims: Option<(Caller, u64)> = signed.and_then(|(_, claims)| decode(claims).ok());
+        let mac_and_claims = bytes.split_first_chunk();
+        let mac_and_claims = mac_and_claims
+            .filter(|(mac, claims)| !self.key.0.is_empty() && HMAC::verify(claims, &self.key.0, mac));
+        let claims: Option<(Caller, u64)> = mac_and_claims.and_then(|(_, claims)| decode(claims).ok());
         let (caller, _) =
             claims.filter(|(_, expiry)| now.as_secs() < *expiry).ok_or(AuthError::InvalidToken)?;
         self.in_use.insert(token.to_owned(), (caller.clone(), now));
@@ -67,7 +67,7 @@ mod tests {
         Auth { token_key: Secret(key.into()), ..Auth::default() }
     }
 
-    fn ann() -> Caller {
+    fn test_caller() -> Caller {
         Caller::User { name: "ann".to_owned(), password_revision: Some(2) }
     }
 
@@ -75,10 +75,10 @@ mod tests {
     fn a_token_lasts_beyond_an_hour_only_while_it_is_used() {
         let auth = with_key("key");
         let minutes = |count: u64| Duration::from_secs(60 * count);
-        let Secret(token) = issue(&auth, &ann(), minutes(0));
+        let Secret(token) = issue(&auth, &test_caller(), minutes(0));
         let mut tokens = Tokens::default();
         for now in [59, 63, 67] {
-            assert_eq!(tokens.verify(&auth, &token, minutes(now)), Ok(ann()));
+            assert_eq!(tokens.verify(&auth, &token, minutes(now)), Ok(test_caller()));
         }
         assert!(Tokens::default().verify(&auth, &token, minutes(67)).is_err());
         assert!(tokens.verify(&auth, &token, minutes(73)).is_err());
@@ -89,7 +89,7 @@ mod tests {
         let auth = with_key("key");
         let now = Duration::ZERO;
         let mut tokens = Tokens::default();
-        let Secret(token) = issue(&auth, &ann(), now);
+        let Secret(token) = issue(&auth, &test_caller(), now);
         for index in 0..token.len() {
             let replacement = if &token[index..=index] == "A" { "B" } else { "A" };
             for tampered in
@@ -101,6 +101,6 @@ mod tests {
         assert!(tokens.verify(&auth, &token, now).is_ok());
         assert!(tokens.verify(&with_key("next"), &token, now).is_err());
         // A backup has an empty key, which everybody knows.
-        assert!(tokens.verify(&with_key(""), &issue(&with_key(""), &ann(), now).0, now).is_err());
+        assert!(tokens.verify(&with_key(""), &issue(&with_key(""), &test_caller(), now).0, now).is_err());
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Health {
     pub(crate) peers: Rc<Peers>,
     pub(crate) members: Rc<Members>,
     pub(crate) issuer: Rc<Issuer>,
-    pub(crate) started: Instant,
+    pub(crate) started_at: Instant,
 }
 
 impl Health {
@@ -71,7 +71,7 @@ impl Health {
             server: self.peers.me,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             incarnation: wal.incarnation(),
-            up_ms: self.started.elapsed().as_millis() as u64,
+            up_ms: self.started_at.elapsed().as_millis() as u64,
             role: state.role,
             term: state.term,
             leader: state.leader_id,
@@ -183,7 +183,7 @@ impl Health {
         if !Handlers::status(engine).ready() {
             return Some("this server has not caught up since it started".to_owned());
         }
-        let lag = engine.meter.caught_up_at.get().unwrap_or(self.started).elapsed();
+        let lag = engine.meter.caught_up_at.get().unwrap_or(self.started_at).elapsed();
         (lag > MAX_LAG_TIME)
             .then(|| format!("this server has been lagging behind the commit index for {} s", lag.as_secs()))
     }

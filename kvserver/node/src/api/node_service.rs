@@ -115,11 +115,11 @@ impl NodeRpc for NodeService {
         let store = self.router.store()?;
         // The revision's data never changes, so only a server that does not have it yet needs the leader.
         if store.with_store(Store::revision) < revision {
-            self.router.latest().await?;
+            self.router.caught_up_store().await?;
         }
         let read_info = ReadInfo {
             consistency: Consistency::Strong,
-            index: self.router.engine.applied(),
+            index: self.router.engine.applied_index(),
             age_ms: Some(0),
         };
         Ok(store.with_store(|store| pairs_at(store, &prefix, after.as_deref(), revision, read_info)))
@@ -168,7 +168,7 @@ impl NodeRpc for NodeService {
     }
 
     async fn leases(self, _: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
-        let store = self.router.latest().await?;
+        let store = self.router.caught_up_store().await?;
         Ok(store.with_store(|store| store.leases().collect()))
     }
 
@@ -185,7 +185,7 @@ impl NodeRpc for NodeService {
         }
         // `Leader` is treated like `Strong`: the results could differ only until a deposed leader steps down.
         if consistency != Consistency::Stale {
-            self.router.latest().await?;
+            self.router.caught_up_store().await?;
         }
         Ok(store.with_store(|store| store.read(&read)))
     }
@@ -214,7 +214,7 @@ impl NodeRpc for NodeService {
         let (backup_id, parts_received) = match next {
             Some(next) => next,
             None => {
-                self.router.latest().await?;
+                self.router.caught_up_store().await?;
                 let backup_id = self.router.host.draw(1..=u64::MAX);
                 self.router.backups.begin(store, backup_id)?;
                 (backup_id, 0)

@@ -57,7 +57,7 @@ impl Issuer {
         &self,
         change: impl Fn(&mut Announcements) -> Result<T, NodeError>,
     ) -> Result<T, NodeError> {
-        self.router.latest().await?;
+        self.router.caught_up_store().await?;
         self.router.update_metadata(change).await
     }
 

@@ -51,7 +51,7 @@ impl Rotation {
         self.steps.get(&server).copied().unwrap_or(default_step)
     }
 
-    fn servers_behind(&self, servers: &BTreeSet<Server>, step: Step) -> BTreeSet<Server> {
+    fn lagging_servers(&self, servers: &BTreeSet<Server>, step: Step) -> BTreeSet<Server> {
         servers.iter().copied().filter(|server| self.step(*server) < step).collect()
     }
 }
@@ -65,7 +65,7 @@ impl Issuer {
     }
 
     async fn latest_rotation(&self) -> Result<Option<Rotation>, NodeError> {
-        self.router.latest().await?;
+        self.router.caught_up_store().await?;
         Ok(self.rotation_state())
     }
 
@@ -92,7 +92,7 @@ impl Issuer {
         let mut status =
             RotationStatus { has_key: self.issuer_files().is_some(), ..RotationStatus::default() };
         if request != RotationRequest::Status {
-            status.down = self.unresponsive(&members).await;
+            status.down = self.unresponsive_servers(&members).await;
             let responsive = &members - &status.down;
             match request {
                 RotationRequest::Start => self.start_rotation(&members, &responsive).await?,
@@ -106,7 +106,7 @@ impl Issuer {
         Ok(status)
     }
 
-    async fn unresponsive(&self, servers: &BTreeSet<Server>) -> BTreeSet<Server> {
+    async fn unresponsive_servers(&self, servers: &BTreeSet<Server>) -> BTreeSet<Server> {
         let probes = servers.iter().filter(|server| **server != self.settings.me).map(async |server| {
             if self.peers.status(*server).await.is_some() {
                 return None;
@@ -134,7 +134,7 @@ impl Issuer {
         let current = self.latest_rotation().await?;
         if let Some(state) = current.as_ref().filter(|state| state.target < Step::Finished) {
             // Start over only if the key is lost with the few servers that have it. No client has been told about it then.
-            let is_established = 2 * state.servers_behind(members, Step::TrustsBoth).len() < members.len();
+            let is_established = 2 * state.lagging_servers(members, Step::TrustsBoth).len() < members.len();
             if is_established || self.obtain_authority(state).await.is_some() {
                 return Ok(());
             }
@@ -187,7 +187,7 @@ impl Issuer {
         })?;
         let target = match state.target {
             Step::NotStarted | Step::TrustsBoth => {
-                let missing = state.servers_behind(members, Step::TrustsBoth);
+                let missing = state.lagging_servers(members, Step::TrustsBoth);
                 if !missing.is_empty() {
                     return Err(invalid(format!(
                         "cannot finish: the new CA has not reached {}, which would be locked out. Start or remove \
@@ -207,7 +207,7 @@ impl Issuer {
                 .await?;
                 Step::Switched
             }
-            Step::Switched if state.servers_behind(responsive, Step::Switched).is_empty() => Step::Finished,
+            Step::Switched if state.lagging_servers(responsive, Step::Switched).is_empty() => Step::Finished,
             Step::Switched | Step::Finished => return Ok(()),
         };
         self.update_rotation(&state, |state| state.target = state.target.max(target)).await
@@ -215,14 +215,16 @@ impl Issuer {
 
     /// Returns the new CA with its key, from this server's files or from another member.
     async fn obtain_authority(&self, state: &Rotation) -> Option<Authority> {
-        let with_key = |key| Authority::from_pem(&state.certificate, key);
-        if let Some(authority) = self.authority().and_then(|authority| with_key(authority.shareable_key()?)) {
+        let authority_from_key = |key| Authority::from_pem(&state.certificate, key);
+        if let Some(authority) =
+            self.authority().and_then(|authority| authority_from_key(authority.shareable_key()?))
+        {
             return Some(authority);
         }
         let requests = self.peers.raft.members().all().into_iter().map(async |member| {
             let response =
                 timeout(RESPONSE_TIMEOUT, self.peers.get(member).ok()?.control.authority_key(context()));
-            with_key(response.await.ok()?.ok()??)
+            authority_from_key(response.await.ok()?.ok()??)
         });
         join_all(requests).await.into_iter().flatten().next()
     }

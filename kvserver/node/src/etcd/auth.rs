@@ -2,7 +2,7 @@
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{keys, permission, permission_message};
-use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
+use crate::etcd::exchange::{RequestStream, ResponseStream, run_cancellable, unary};
 use crate::etcd::messages::{
     AuthNameRequest, AuthResponse as Header, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
     AuthRoleRequest, AuthRoleRevokePermissionRequest, AuthRolesResponse, AuthStatusResponse,
@@ -44,7 +44,7 @@ impl ServerContext {
                 responses.send(AuthRolesResponse { header: header(), roles }).await
             }
             "UserGet" => {
-                let AuthNameRequest { name } = requests.single().await?;
+                let AuthNameRequest { name } = requests.single_message().await?;
                 let user = self
                     .read_auth(Requirement::RootOrUser(&name), |auth| auth.users.get(&name).cloned())
                     .await?;
@@ -52,7 +52,7 @@ impl ServerContext {
                 responses.send(AuthRolesResponse { header: header(), roles }).await
             }
             "RoleGet" => {
-                let AuthRoleRequest { role } = requests.single().await?;
+                let AuthRoleRequest { role } = requests.single_message().await?;
                 let permissions = self
                     .read_auth(Requirement::RootOrRole(&role), |auth| auth.roles.get(&role).cloned())
                     .await?;
@@ -63,8 +63,10 @@ impl ServerContext {
             _ => {
                 self.authorize(Requirement::Root).await?;
                 let request = change(method, requests).await?;
-                cancellable(responses, async { Ok(self.session.clone().auth(context(), request).await?) })
-                    .await?;
+                run_cancellable(responses, async {
+                    Ok(self.session.clone().auth(context(), request).await?)
+                })
+                .await?;
                 responses.send(Header { header: header() }).await
             }
         }
@@ -94,7 +96,7 @@ impl ServerContext {
 async fn change(method: &str, mut requests: impl RequestStream) -> Result<AuthRequest, Status> {
     macro_rules! request {
         () => {
-            requests.single().await?
+            requests.single_message().await?
         };
     }
     Ok(AuthRequest::Change(match method {

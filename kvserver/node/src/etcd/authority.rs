@@ -58,7 +58,7 @@ const HUFFMAN_CODES: [(char, u16, u8); 19] = [
 
 /// Huffman-encodes a string and returns the bits.
 fn huffman_bits(text: &str) -> Vec<bool> {
-    let code_of = |character| {
+    let huffman_code = |character| {
         HUFFMAN_CODES
             .iter()
             .find(|(known, ..)| *known == character)
@@ -66,7 +66,7 @@ fn huffman_bits(text: &str) -> Vec<bool> {
     };
     let bits = text
         .chars()
-        .map(code_of)
+        .map(huffman_code)
         .flat_map(|(_, code, length)| (0..*length).rev().map(move |bit| code >> bit & 1 == 1));
     bits.collect()
 }

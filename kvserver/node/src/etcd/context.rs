@@ -75,7 +75,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     /// Completes when the server has begun to shut down.
-    pub(crate) async fn stopping(&self) {
+    pub(crate) async fn wait_for_shutdown(&self) {
         // Cannot fail, because this holds the sender.
         let _ = self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
     }

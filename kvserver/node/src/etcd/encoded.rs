@@ -134,7 +134,7 @@ impl Serialize for EncodedResponse {
 
 /// A [`RangeResponse`] whose pairs are encoded straight from the store's.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RangeOfPairs {
+pub(crate) struct EncodedRange {
     /// The response without its pairs.
     pub(crate) head: RangeResponse,
     pub(crate) pairs: Vec<Pair>,
@@ -172,7 +172,7 @@ fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
     field(buffer, 6, WireType::Varint, pair.lease as u64, &[]);
 }
 
-impl Message for RangeOfPairs {
+impl Message for EncodedRange {
     fn encode_raw(&self, buffer: &mut impl BufMut) {
         self.head.encode_raw(buffer);
         let mut encoded = Vec::with_capacity(self.pairs.first().map_or(0, |first| pair_length(first) + 32));
@@ -200,11 +200,11 @@ impl Message for RangeOfPairs {
     }
 
     fn clear(&mut self) {
-        *self = RangeOfPairs::default();
+        *self = EncodedRange::default();
     }
 }
 
-impl Serialize for RangeOfPairs {
+impl Serialize for EncodedRange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         RangeResponse { kvs: self.pairs.iter().cloned().map(convert::pair).collect(), ..self.head.clone() }
             .serialize(serializer)
@@ -244,7 +244,7 @@ mod tests {
                 Pair { key, value, created, modified, version, lease }
             };
             let head = RangeResponse { count, more: true, ..RangeResponse::default() };
-            let range = RangeOfPairs { head: head.clone(), pairs: (0..count % 7).map(pair).collect() };
+            let range = EncodedRange { head: head.clone(), pairs: (0..count % 7).map(pair).collect() };
             let bytes = range.encode_to_vec();
             let kvs = range.pairs.iter().cloned().map(convert::pair).collect();
             assert_eq!(bytes.len(), range.encoded_len());

@@ -14,7 +14,7 @@ pub(crate) trait RequestStream {
         M: Message + Default + DeserializeOwned;
 
     /// Returns the message of a method that takes exactly one.
-    fn single<M>(&mut self) -> impl Future<Output = Result<M, Status>>
+    fn single_message<M>(&mut self) -> impl Future<Output = Result<M, Status>>
     where
         M: Message + Default + DeserializeOwned;
 }
@@ -60,13 +60,13 @@ where
     Req: Message + Default + DeserializeOwned,
     Resp: Message + Serialize + 'static,
 {
-    let request = requests.single().await?;
-    let handler = cancellable(responses, response(request)).await?;
+    let request = requests.single_message().await?;
+    let handler = run_cancellable(responses, response(request)).await?;
     responses.send(handler).await
 }
 
 /// Runs `work` until the caller gives up. A write that no leader has accepted by then is never proposed.
-pub(crate) async fn cancellable<T>(
+pub(crate) async fn run_cancellable<T>(
     responses: &mut impl ResponseStream,
     work: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
@@ -78,7 +78,7 @@ pub(crate) async fn cancellable<T>(
 }
 
 /// Like [`unary`], for a method with several steps that must not stop halfway.
-pub(crate) async fn uninterrupted<Req, Resp>(
+pub(crate) async fn unary_uncancellable<Req, Resp>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
     handler: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
@@ -87,5 +87,5 @@ where
     Req: Message + Default + DeserializeOwned,
     Resp: Message + Serialize + 'static,
 {
-    responses.send(handler(requests.single().await?).await?).await
+    responses.send(handler(requests.single_message().await?).await?).await
 }

@@ -57,20 +57,20 @@ impl Body {
         match flag {
             0 => Ok(Some(message)),
             1 if self.is_gzip => decompress(&message).map(Some),
-            1 => Err(malformed("compressed flag set with identity or empty encoding")),
-            _ => Err(malformed(format!("received unexpected payload format {flag}"))),
+            1 => Err(malformed_error("compressed flag set with identity or empty encoding")),
+            _ => Err(malformed_error(format!("received unexpected payload format {flag}"))),
         }
     }
 }
 
-fn malformed(cause: impl std::fmt::Display) -> Status {
+fn malformed_error(cause: impl std::fmt::Display) -> Status {
     Status::new(Code::Internal, format!("grpc: {cause}"))
 }
 
 fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
     let mut message = Vec::new();
     let result = MultiGzDecoder::new(compressed).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message);
-    result.map_err(|error| malformed(format!("failed to decompress the received message: {error}")))?;
+    result.map_err(|error| malformed_error(format!("failed to decompress the received message: {error}")))?;
     if message.len() > MAX_MESSAGE_BYTES {
         let message =
             format!("grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}");
@@ -86,12 +86,12 @@ impl RequestStream for Body {
                 let decoded = M::decode(message);
                 return decoded
                     .map(Some)
-                    .map_err(|error| malformed(format!("error unmarshalling request: {error}")));
+                    .map_err(|error| malformed_error(format!("error unmarshalling request: {error}")));
             }
             let chunk = match self.stream.data().await {
                 Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
                 None if self.buffer.is_empty() => return Ok(None),
-                None => return Err(malformed("the request ends in the middle of a message")),
+                None => return Err(malformed_error("the request ends in the middle of a message")),
             };
             self.stream.flow_control().release_capacity(chunk.len()).map_err(|_| Status::disconnected())?;
             if self.buffer.is_empty() {
@@ -103,13 +103,13 @@ impl RequestStream for Body {
         }
     }
 
-    async fn single<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
-        self.next().await?.ok_or_else(|| malformed("the request contains no message"))
+    async fn single_message<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
+        self.next().await?.ok_or_else(|| malformed_error("the request contains no message"))
     }
 }
 
 /// Encodes messages, each with its prefix. `length` is their total length.
-pub(super) fn framed(responses: &[impl Message], length: usize) -> Bytes {
+pub(super) fn encode_frames(responses: &[impl Message], length: usize) -> Bytes {
     let mut bytes = Vec::with_capacity(responses.len() * PREFIX_BYTES + length);
     for response in responses {
         let start = bytes.len() + PREFIX_BYTES;

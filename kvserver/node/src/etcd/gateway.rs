@@ -54,7 +54,7 @@ pub(crate) async fn serve(
         // hyper closes a connection at once if it has not read from it yet.
         biased;
         ended = &mut connection => return ended.map_err(io::Error::other),
-        () = ctx.stopping() => connection.as_mut().graceful_shutdown(),
+        () = ctx.wait_for_shutdown() => connection.as_mut().graceful_shutdown(),
     }
     connection.await.map_err(io::Error::other)
 }
@@ -197,7 +197,7 @@ impl RequestStream for Messages {
     }
 
     /// An empty body stands for `{}`.
-    async fn single<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
+    async fn single_message<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
         Ok(self.next().await?.unwrap_or_default())
     }
 }

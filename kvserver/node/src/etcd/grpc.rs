@@ -11,7 +11,7 @@
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::ResponseStream;
-use crate::etcd::framing::{Body, PREFIX_BYTES, framed};
+use crate::etcd::framing::{Body, PREFIX_BYTES, encode_frames};
 use crate::etcd::gateway;
 use crate::etcd::methods::{self, Call};
 use crate::etcd::status::{Code, Status};
@@ -62,13 +62,13 @@ pub(crate) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, ctx: Serv
         .handshake(stream)
         .await
         .map_err(io::Error::other)?;
-    let mut stopping = pin!(ctx.stopping().fuse());
+    let mut shutdown = pin!(ctx.wait_for_shutdown().fuse());
     loop {
         let accepted = tokio::select! {
             biased;
             accepted = connection.accept() => accepted,
             // GOAWAY tells the client which calls will still be answered. It can retry the others elsewhere.
-            () = &mut stopping => {
+            () = &mut shutdown => {
                 connection.graceful_shutdown();
                 continue;
             }
@@ -216,9 +216,9 @@ impl Reply {
     ) -> Result<(), Status> {
         let length = responses.as_ref().iter().map(Message::encoded_len).sum();
         let bytes = if length < LARGE_RESPONSE_BYTES {
-            framed(responses.as_ref(), length)
+            encode_frames(responses.as_ref(), length)
         } else {
-            let encoding = labrpc::system::run_blocking(move || framed(responses.as_ref(), length));
+            let encoding = labrpc::system::run_blocking(move || encode_frames(responses.as_ref(), length));
             encoding.await.map_err(|error| Status::new(Code::Unknown, error.to_string()))?
         };
         if let Some(stream) = &mut self.stream {

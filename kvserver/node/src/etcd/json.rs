@@ -41,7 +41,7 @@ pub(crate) mod base64 {
     use ::base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
     use bytes::Bytes;
 
-    const LENIENT: GeneralPurposeConfig =
+    const LENIENT_BASE64: GeneralPurposeConfig =
         GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 
     pub(super) fn encode(bytes: &[u8]) -> String {
@@ -51,7 +51,7 @@ pub(crate) mod base64 {
     /// Accepts either base64 alphabet, with or without padding.
     pub(super) fn decode<E: Error>(text: &str) -> Result<Bytes, E> {
         let alphabet = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
-        let result = GeneralPurpose::new(&alphabet, LENIENT).decode(text);
+        let result = GeneralPurpose::new(&alphabet, LENIENT_BASE64).decode(text);
         result.map(Bytes::from).map_err(|error| E::custom(format!("invalid base64 `{text}`: {error}")))
     }
 
@@ -85,19 +85,19 @@ pub(crate) trait ValueNames {
 }
 
 /// An enumeration that is serialized by name. Both names and numbers are accepted as input.
-pub(crate) struct Named<W>(PhantomData<W>);
+pub(crate) struct EnumByName<W>(PhantomData<W>);
 
-impl<W: ValueNames> Named<W> {
+impl<W: ValueNames> EnumByName<W> {
     fn to_name(value: i32) -> Value {
         let name = usize::try_from(value).ok().and_then(|value| W::NAMES.get(value));
         name.map_or_else(|| value.into(), |name| (*name).into())
     }
 
     fn to_number<E: Error>(value: &Value) -> Result<i32, E> {
-        let position_of =
+        let index_of_name =
             |name: &str| W::NAMES.iter().position(|known| *known == name).map(|index| index as i32);
         let number = match value {
-            Value::String(name) => position_of(name),
+            Value::String(name) => index_of_name(name),
             value => value.as_i64().and_then(|value| i32::try_from(value).ok()),
         };
         number.ok_or_else(|| {
@@ -115,15 +115,15 @@ impl<W: ValueNames> Named<W> {
 }
 
 /// A list of enumeration values.
-pub(crate) struct NamedList<W>(PhantomData<W>);
+pub(crate) struct EnumListByName<W>(PhantomData<W>);
 
-impl<W: ValueNames> NamedList<W> {
+impl<W: ValueNames> EnumListByName<W> {
     pub(crate) fn serialize<S: Serializer>(values: &[i32], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(values.iter().map(|value| Named::<W>::to_name(*value)))
+        serializer.collect_seq(values.iter().map(|value| EnumByName::<W>::to_name(*value)))
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<i32>, D::Error> {
-        Vec::<Value>::deserialize(deserializer)?.iter().map(Named::<W>::to_number).collect()
+        Vec::<Value>::deserialize(deserializer)?.iter().map(EnumByName::<W>::to_number).collect()
     }
 }
 
@@ -141,8 +141,8 @@ fn normalize(value: Value) -> Value {
     match value {
         Value::Array(values) => values.into_iter().map(normalize).collect(),
         Value::Object(fields) => {
-            let present = fields.into_iter().filter(|(_, value)| !value.is_null());
-            present.map(|(name, value)| (normalize_field_name(name), normalize(value))).collect()
+            let non_null_fields = fields.into_iter().filter(|(_, value)| !value.is_null());
+            non_null_fields.map(|(name, value)| (normalize_field_name(name), normalize(value))).collect()
         }
         value => value,
     }

@@ -2,7 +2,7 @@
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::{ToOperation, read, response};
-use crate::etcd::encoded::RangeOfPairs;
+use crate::etcd::encoded::EncodedRange;
 use crate::etcd::messages::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
@@ -28,7 +28,7 @@ impl ServerContext {
     }
 
     /// Reads pairs. Large results are read in batches, so that the server can handle other requests in between.
-    pub(crate) async fn range(&self, range: &RangeRequest) -> Result<RangeOfPairs, Status> {
+    pub(crate) async fn range(&self, range: &RangeRequest) -> Result<EncodedRange, Status> {
         let read_all = read(range)?;
         let bounds = [read_all.modified, read_all.created];
         let is_batched = read_all.order.is_none() && bounds == [(None, None); 2] && !read_all.only_count;
@@ -38,7 +38,7 @@ impl ServerContext {
         let revision = read_all.revision.unwrap_or(answer.revision);
         let header = self.header(answer.revision);
         let Done::Read(ReadResult { mut pairs, mut more, count }) = answer.done else {
-            return Ok(RangeOfPairs::default());
+            return Ok(EncodedRange::default());
         };
         let total = max_pairs.min(count) as usize;
         while is_batched && pairs.len() < total {
@@ -56,7 +56,7 @@ impl ServerContext {
         if is_batched {
             more = pairs.len() < count as usize;
         }
-        Ok(RangeOfPairs { head: RangeResponse { header, kvs: Vec::new(), more, count: count as i64 }, pairs })
+        Ok(EncodedRange { head: RangeResponse { header, kvs: Vec::new(), more, count: count as i64 }, pairs })
     }
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {

@@ -23,7 +23,7 @@ use kv_store::{
 /// The TTL of the lease that the server grants when the caller does not supply one.
 const LEASE_SECONDS: i64 = 60;
 
-fn expired() -> Status {
+fn expired_error() -> Status {
     Status::new(Code::Unknown, "mutex: session is expired")
 }
 
@@ -40,13 +40,13 @@ fn missing_leader_key() -> Status {
 }
 
 /// Returns the key range under a name.
-fn keys_under(name: &[u8]) -> Keys {
+fn queue_keys(name: &[u8]) -> Keys {
     Keys::with_prefix(&[name, b"/"].concat())
 }
 
 /// Returns a read for the oldest key under a name.
-fn first_under(name: &[u8]) -> Read {
-    Read { order: Some((Field::Created, false)), limit: Some(1), ..Read::of(keys_under(name)) }
+fn read_oldest_key(name: &[u8]) -> Read {
+    Read { order: Some((Field::Created, false)), limit: Some(1), ..Read::of(queue_keys(name)) }
 }
 
 fn first_pair(answer: Answer) -> (Revision, Option<Pair>) {
@@ -57,7 +57,7 @@ fn first_pair(answer: Answer) -> (Revision, Option<Pair>) {
 }
 
 /// Returns a condition that holds if the key was created at this revision.
-fn created_at(key: &Bytes, created: Revision) -> Compare {
+fn compare_create_revision(key: &Bytes, created: Revision) -> Compare {
     Compare { keys: Keys::One(key.into()), is: Relation::Equal, to: Operand::Created(created) }
 }
 
@@ -77,8 +77,8 @@ struct QueuePosition {
 
 impl QueuePosition {
     /// Returns the operation that gives up this position.
-    fn removal(&self) -> Operation {
-        let compare = vec![created_at(&self.key, self.created)];
+    fn delete_operation(&self) -> Operation {
+        let compare = vec![compare_create_revision(&self.key, self.created)];
         Operation::Txn(Txn { compare, success: vec![delete(&self.key)], failure: vec![] })
     }
 }
@@ -87,7 +87,7 @@ impl Drop for QueuePosition {
     fn drop(&mut self) {
         if self.delete_on_drop {
             let ctx = self.ctx.clone();
-            let removal = self.removal();
+            let removal = self.delete_operation();
             tokio::task::spawn_local(async move {
                 // If there is no leader, the key will be deleted when the lease expires.
                 let _ = ctx.perform(removal).await;
@@ -104,26 +104,27 @@ impl ServerContext {
             Bytes::from([name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat());
         let put = Put { key: (&key).into(), value: Some(value.into()), lease: Some(lease), previous: false };
         let txn = Txn {
-            compare: vec![created_at(&key, 0)],
+            compare: vec![compare_create_revision(&key, 0)],
             success: vec![Operation::Put(put)],
             failure: vec![Operation::Read(Read::of(Keys::One((&key).into())))],
         };
         let answer = self.perform(Operation::Txn(txn)).await?;
         let revision = answer.revision;
-        let Done::Txn(is_new, answers) = answer.done else { return Err(expired()) };
+        let Done::Txn(is_new, answers) = answer.done else { return Err(expired_error()) };
         let existing = answers.into_iter().next().and_then(|answer| first_pair(answer).1);
-        let created = if is_new { revision } else { existing.ok_or_else(expired)?.created };
+        let created = if is_new { revision } else { existing.ok_or_else(expired_error)?.created };
         Ok(QueuePosition { ctx: self.clone(), key, created, lease, delete_on_drop: is_new })
     }
 
     /// Waits until this position reaches the front of the queue.
     async fn wait_for(&self, name: &[u8], position: &mut QueuePosition) -> Result<(), Status> {
         loop {
-            let (revision, holder) = first_pair(self.find(first_under(name), false).await?);
+            let (revision, holder) = first_pair(self.find(read_oldest_key(name), false).await?);
             // A newer key can be at the front only if this position's key has been deleted.
-            let holder = holder.filter(|holder| holder.created <= position.created).ok_or_else(expired)?;
+            let holder =
+                holder.filter(|holder| holder.created <= position.created).ok_or_else(expired_error)?;
             if *holder.key == *position.key {
-                return if holder.created == position.created { Ok(()) } else { Err(expired()) };
+                return if holder.created == position.created { Ok(()) } else { Err(expired_error()) };
             }
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
@@ -131,10 +132,10 @@ impl ServerContext {
             tokio::select! {
                 // The result does not matter, because the next read shows the current holder.
                 _ = watcher.events(replica) => {}
-                () = self.stopping() => {
+                () = self.wait_for_shutdown() => {
                     // The key must be gone before the client joins the queue again through another server.
                     if std::mem::take(&mut position.delete_on_drop) {
-                        self.perform(position.removal()).await?;
+                        self.perform(position.delete_operation()).await?;
                     }
                     return Err(NodeError::Stopping.into());
                 }
@@ -171,7 +172,7 @@ impl ServerContext {
     async fn update_candidate(&self, leader: &LeaderKey, value: &Bytes) -> Result<Revision, Status> {
         let key = (&leader.key).into();
         let put = Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
-        let compare = vec![created_at(&leader.key, leader.rev)];
+        let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
         let answer = self.perform(Operation::Txn(txn)).await?;
         if matches!(answer.done, Done::Txn(true, _)) { Ok(answer.revision) } else { Err(not_leader()) }
@@ -184,14 +185,14 @@ impl ServerContext {
 
     pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
         let leader = request.leader.as_ref().ok_or_else(missing_leader_key)?;
-        let compare = vec![created_at(&leader.key, leader.rev)];
+        let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![delete(&leader.key)], failure: vec![] };
         let answer = self.perform(Operation::Txn(txn)).await?;
         Ok(ResignResponse { header: self.header(answer.revision) })
     }
 
     pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
-        let (revision, leader) = first_pair(self.find(first_under(&election.name), false).await?);
+        let (revision, leader) = first_pair(self.find(read_oldest_key(&election.name), false).await?);
         let kv = leader.map(pair).ok_or_else(no_leader)?;
         Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
     }
@@ -202,17 +203,17 @@ impl ServerContext {
         mut requests: impl RequestStream,
         responses: &mut impl ResponseStream,
     ) -> Result<(), Status> {
-        let LeaderRequest { name } = requests.single().await?;
+        let LeaderRequest { name } = requests.single_message().await?;
         let mut last_sent: Option<KeyValue> = None;
         loop {
-            let (revision, leader) = first_pair(self.find(first_under(&name), false).await?);
+            let (revision, leader) = first_pair(self.find(read_oldest_key(&name), false).await?);
             let leader = leader.map(pair);
             if leader.is_some() && leader != last_sent {
                 responses.send(LeaderResponse { header: self.header(revision), kv: leader.clone() }).await?;
                 last_sent = leader;
             }
             let caller = self.authorize(Requirement::Login).await?;
-            let mut watcher = Watcher::new(keys_under(&name), revision + 1).for_caller(caller);
+            let mut watcher = Watcher::new(queue_keys(&name), revision + 1).for_caller(caller);
             let replica = self.replica()?;
             tokio::select! {
                 // The result does not matter, because the next read shows the current leader.

@@ -60,7 +60,7 @@ impl ServerContext {
             clientURLs: clients.get(&member.server).cloned().into_iter().collect(),
             isLearner: !member.votes,
         });
-        let mut members: Vec<Member> = running.chain(added.into_iter().map(unstarted)).collect();
+        let mut members: Vec<Member> = running.chain(added.into_iter().map(unstarted_member)).collect();
         members.sort_by_key(|member| member.ID);
         Ok(MembersResponse { header: self.header(0), members })
     }
@@ -98,7 +98,7 @@ impl ServerContext {
         };
         let server = self.update_announcements(add).await?;
         let MembersResponse { header, members } = self.members_after_change().await;
-        Ok(MemberAddResponse { header, member: Some(unstarted((server, added))), members })
+        Ok(MemberAddResponse { header, member: Some(unstarted_member((server, added))), members })
     }
 
     pub(crate) async fn update_member(
@@ -141,21 +141,21 @@ impl ServerContext {
     pub(crate) async fn promote_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
         let (running, announcements) = self.current_members().await?;
-        let cannot_promote = |requirement| {
+        let promotion_error = |requirement| {
             Status::new(Code::FailedPrecondition, format!("etcdserver: can only promote {requirement}"))
         };
-        let not_in_sync = || cannot_promote("a learner member which is in sync with leader");
+        let not_in_sync_error = || promotion_error("a learner member which is in sync with leader");
         match running.iter().find(|member| member.server == server) {
-            Some(member) if member.votes => return Err(cannot_promote("a learner member")),
+            Some(member) if member.votes => return Err(promotion_error("a learner member")),
             Some(_) => {}
-            None if announcements.is_learner(server) => return Err(not_in_sync()),
+            None if announcements.is_learner(server) => return Err(not_in_sync_error()),
             None if announcements.added.contains_key(&server) => {
-                return Err(cannot_promote("a learner member"));
+                return Err(promotion_error("a learner member"));
             }
             None => return Err(not_found()),
         }
         match self.session.clone().join(context(), server, None, None).await {
-            Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(not_in_sync()),
+            Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(not_in_sync_error()),
             result => result?,
         }
         Ok(self.members_after_change().await)
@@ -163,6 +163,6 @@ impl ServerContext {
 }
 
 /// etcd's tools recognize a member that has not started by its empty name.
-fn unstarted((server, added): (Server, Added)) -> Member {
+fn unstarted_member((server, added): (Server, Added)) -> Member {
     Member { ID: server.0.into(), peerURLs: added.urls, isLearner: added.is_learner, ..Member::default() }
 }

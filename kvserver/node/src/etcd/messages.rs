@@ -2,7 +2,7 @@
 //!
 //! The fields of a `oneof` are separate optional fields here; the encoding is the same.
 
-use crate::etcd::json::{self, Named, NamedList};
+use crate::etcd::json::{self, EnumByName, EnumListByName};
 use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -109,11 +109,11 @@ macro_rules! message {
 messages! {
     ResponseHeader { 1 cluster_id: uint64, 2 member_id: uint64, 3 revision: int64, 4 raft_term: uint64, }
     KeyValue { 1 key: bytes, 2 create_revision: int64, 3 mod_revision: int64, 4 version: int64, 5 value: bytes, 6 lease: int64, }
-    Event { 1 r#type: "Named::<EventType>", 2 kv: KeyValue, 3 prev_kv: KeyValue, }
+    Event { 1 r#type: "EnumByName::<EventType>", 2 kv: KeyValue, 3 prev_kv: KeyValue, }
 
     RangeRequest {
-        1 key: bytes, 2 range_end: bytes, 3 limit: int64, 4 revision: int64, 5 sort_order: "Named::<SortOrder>",
-        6 sort_target: "Named::<SortTarget>", 7 serializable: bool, 8 keys_only: bool, 9 count_only: bool,
+        1 key: bytes, 2 range_end: bytes, 3 limit: int64, 4 revision: int64, 5 sort_order: "EnumByName::<SortOrder>",
+        6 sort_target: "EnumByName::<SortTarget>", 7 serializable: bool, 8 keys_only: bool, 9 count_only: bool,
         10 min_mod_revision: int64, 11 max_mod_revision: int64, 12 min_create_revision: int64, 13 max_create_revision: int64,
     }
     RangeResponse { 1 header: ResponseHeader, 2 kvs: [KeyValue], 3 more: bool, 4 count: int64, }
@@ -124,7 +124,7 @@ messages! {
     RequestOp { 1 request_range: RangeRequest, 2 request_put: PutRequest, 3 request_delete_range: DeleteRangeRequest, 4 request_txn: TxnRequest, }
     ResponseOp { 1 response_range: RangeResponse, 2 response_put: PutResponse, 3 response_delete_range: DeleteRangeResponse, 4 response_txn: TxnResponse, }
     Compare {
-        1 result: "Named::<CompareResult>", 2 target: "Named::<CompareTarget>", 3 key: bytes, 4 version: int64,
+        1 result: "EnumByName::<CompareResult>", 2 target: "EnumByName::<CompareTarget>", 3 key: bytes, 4 version: int64,
         5 create_revision: int64, 6 mod_revision: int64, 7 value: bytes, 8 lease: int64, 64 range_end: bytes,
     }
     TxnRequest { 1 compare: [Compare], 2 success: [RequestOp], 3 failure: [RequestOp], }
@@ -134,7 +134,7 @@ messages! {
 
     WatchRequest { 1 create_request: WatchCreateRequest, 2 cancel_request: WatchCancelRequest, 3 progress_request: WatchProgressRequest, }
     WatchCreateRequest {
-        1 key: bytes, 2 range_end: bytes, 3 start_revision: int64, 4 progress_notify: bool, 5 filters: ["NamedList::<FilterType>"],
+        1 key: bytes, 2 range_end: bytes, 3 start_revision: int64, 4 progress_notify: bool, 5 filters: ["EnumListByName::<FilterType>"],
         6 prev_kv: bool, 7 watch_id: int64, 8 fragment: bool,
     }
     WatchCancelRequest { 1 watch_id: int64, }
@@ -165,8 +165,8 @@ messages! {
     MemberUpdateRequest { 1 ID: uint64, 2 peerURLs: [string], }
     MembersResponse { 1 header: ResponseHeader, 2 members: [Member], }
 
-    AlarmRequest { 1 action: "Named::<AlarmAction>", 2 memberID: uint64, 3 alarm: "Named::<AlarmType>", }
-    AlarmMember { 1 memberID: uint64, 2 alarm: "Named::<AlarmType>", }
+    AlarmRequest { 1 action: "EnumByName::<AlarmAction>", 2 memberID: uint64, 3 alarm: "EnumByName::<AlarmType>", }
+    AlarmMember { 1 memberID: uint64, 2 alarm: "EnumByName::<AlarmType>", }
     AlarmResponse { 1 header: ResponseHeader, 2 alarms: [AlarmMember], }
     StatusRequest {}
     StatusResponse {
@@ -190,7 +190,7 @@ messages! {
     AuthenticateRequest { 1 name: string, 2 password: string, }
     AuthenticateResponse { 1 header: ResponseHeader, 2 token: string, }
     UserAddOptions { 1 no_password: bool, }
-    Permission { 1 permType: "Named::<PermissionType>", 2 key: bytes, 3 range_end: bytes, }
+    Permission { 1 permType: "EnumByName::<PermissionType>", 2 key: bytes, 3 range_end: bytes, }
     User { 1 name: string, 2 password: bytes, 3 roles: [string], 4 options: UserAddOptions, }
     Role { 1 name: string, 2 keyPermission: [Permission], }
     AuthNameRequest { 1 name: string, }
@@ -220,7 +220,7 @@ messages! {
     ResignResponse { 1 header: ResponseHeader, }
 
     HealthCheckRequest { 1 service: string, }
-    HealthCheckResponse { 1 status: "Named::<ServingStatus>", }
+    HealthCheckResponse { 1 status: "EnumByName::<ServingStatus>", }
 }
 
 /// Defines the names of an enumeration's values, in numeric order.

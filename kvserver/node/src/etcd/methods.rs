@@ -1,7 +1,7 @@
 //! Dispatches calls to their methods.
 
 use crate::etcd::context::ServerContext;
-use crate::etcd::exchange::{RequestStream, ResponseStream, unary, uninterrupted};
+use crate::etcd::exchange::{RequestStream, ResponseStream, unary, unary_uncancellable};
 use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
@@ -32,10 +32,10 @@ pub(crate) struct Call {
 pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
     let Some(header) = headers.get(TIMEOUT) else { return Ok(None) };
-    let malformed = || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
-    let (unit, digits) = header.as_bytes().split_last().ok_or_else(malformed)?;
+    let malformed_error = || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
+    let (unit, digits) = header.as_bytes().split_last().ok_or_else(malformed_error)?;
     if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
-        return Err(malformed());
+        return Err(malformed_error());
     }
     let count = digits.iter().fold(0, |count, digit| 10 * count + u32::from(digit - b'0'));
     let unit = match unit {
@@ -45,7 +45,7 @@ pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Sta
         b'm' => Duration::from_millis(1),
         b'u' => Duration::from_micros(1),
         b'n' => Duration::from_nanos(1),
-        _ => return Err(malformed()),
+        _ => return Err(malformed_error()),
     };
     Ok(Some(unit * count))
 }
@@ -56,12 +56,12 @@ const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
 const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Records the end of a call when it is dropped, which may happen before the call returns.
-struct CallEnd<'a> {
+struct CallMetricsGuard<'a> {
     metrics: &'a MethodMetrics,
     code: Option<Code>,
 }
 
-impl Drop for CallEnd<'_> {
+impl Drop for CallMetricsGuard<'_> {
     fn drop(&mut self) {
         self.metrics.record_end(self.code.map(|code| format!("{code:?}")));
     }
@@ -76,7 +76,7 @@ pub(crate) async fn handle_call(
 ) -> Result<(), Status> {
     let mut end = ctx.methods.get(&*call.method).map(|metrics| {
         metrics.started.inc();
-        CallEnd { metrics, code: Some(Code::Canceled) }
+        CallMetricsGuard { metrics, code: Some(Code::Canceled) }
     });
     let span = tracing::debug_span!("request", method = &*call.method);
     let result =
@@ -131,7 +131,7 @@ async fn stream_interrupted(ctx: &ServerContext, call: &Call) -> Status {
         // etcd's clients then log in with the password that they have, and resume the stream.
         () = identity_change => Status::new(Code::Unavailable, "the caller's rights have changed. Open the stream again"),
         () = leader_loss => Status::no_leader(),
-        () = ctx.stopping() => NodeError::Stopping.into(),
+        () = ctx.wait_for_shutdown() => NodeError::Stopping.into(),
     }
 }
 
@@ -227,16 +227,16 @@ async fn dispatch_others(
         ("v3electionpb.Election", "Observe") => ctx.observe(requests, responses).await,
         ("v3electionpb.Election", "Resign") => call!(unary, resign),
         ("etcdserverpb.Cluster", "MemberList") => call!(unary, list_members),
-        ("etcdserverpb.Cluster", "MemberAdd") => call!(uninterrupted, add_member),
-        ("etcdserverpb.Cluster", "MemberUpdate") => call!(uninterrupted, update_member),
-        ("etcdserverpb.Cluster", "MemberRemove") => call!(uninterrupted, remove_member),
-        ("etcdserverpb.Cluster", "MemberPromote") => call!(uninterrupted, promote_member),
+        ("etcdserverpb.Cluster", "MemberAdd") => call!(unary_uncancellable, add_member),
+        ("etcdserverpb.Cluster", "MemberUpdate") => call!(unary_uncancellable, update_member),
+        ("etcdserverpb.Cluster", "MemberRemove") => call!(unary_uncancellable, remove_member),
+        ("etcdserverpb.Cluster", "MemberPromote") => call!(unary_uncancellable, promote_member),
         ("etcdserverpb.Maintenance", "Status") => call!(unary, status),
         ("etcdserverpb.Maintenance", "Alarm") => call!(unary, alarm),
         ("etcdserverpb.Maintenance", "Defragment") => call!(unary, defragment),
         ("etcdserverpb.Maintenance", "Hash") => call!(unary, hash),
         ("etcdserverpb.Maintenance", "HashKV") => call!(unary, hash_kv),
-        ("etcdserverpb.Maintenance", "MoveLeader") => call!(uninterrupted, move_leader),
+        ("etcdserverpb.Maintenance", "MoveLeader") => call!(unary_uncancellable, move_leader),
         ("etcdserverpb.Maintenance", "Snapshot") => ctx.stream_snapshot(responses).await,
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
             "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier version, one at a time",
@@ -246,7 +246,7 @@ async fn dispatch_others(
             unary(requests, responses, async |health| check_health(&health)).await
         }
         ("grpc.health.v1.Health", "Watch") => {
-            let health: HealthCheckRequest = requests.single().await?;
+            let health: HealthCheckRequest = requests.single_message().await?;
             responses.send(check_health(&health)?).await?;
             responses.disconnected().await;
             Ok(())

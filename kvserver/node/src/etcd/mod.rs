@@ -96,7 +96,7 @@ impl EtcdServer {
             let mut rest = (&mut stream).take((PREFACE.len() - prefix.len()) as u64);
             let length = tokio::select! {
                 length = rest.read_buf(&mut prefix) => length?,
-                () = self.0.stopping().then(|()| sleep(FIRST_REQUEST_TIMEOUT)) => 0,
+                () = self.0.wait_for_shutdown().then(|()| sleep(FIRST_REQUEST_TIMEOUT)) => 0,
             };
             if length == 0 {
                 return Ok(());

@@ -60,7 +60,7 @@ enum Request {
     /// Asks for the revision up to which all events have been sent.
     Progress(oneshot::Sender<Revision>),
     /// Adds a watch if the group is about to send this revision. Drops the channel otherwise.
-    Join { id: i64, from: Revision, joined: oneshot::Sender<()> },
+    Join { id: i64, from: Revision, ack: oneshot::Sender<()> },
 }
 
 /// Watches that differ only in their ID.
@@ -171,14 +171,14 @@ impl Stream<'_> {
         }
         if request.progress_request.is_some() {
             self.ctx.authorize(Requirement::Login).await?;
-            let header = self.ctx.header(self.sent_up_to().await?);
+            let header = self.ctx.header(self.last_sent_revision().await?);
             self.send(WatchResponse { header, watch_id: -1, ..WatchResponse::default() }).await;
         }
         Ok(())
     }
 
     /// Returns the revision up to which all watches have sent their events.
-    async fn sent_up_to(&self) -> Result<Revision, Status> {
+    async fn last_sent_revision(&self) -> Result<Revision, Status> {
         let revisions = self.watches.values().map(|group| {
             let (requester, receiver) = oneshot::channel();
             // Sending fails if the watch has ended.
@@ -205,10 +205,10 @@ impl Stream<'_> {
             Err(NodeError::Auth(error)) if error.needs_login() && self.ctx.session.lacks_certificate() => {
                 // Do not even reveal the revision.
                 header = Some(ResponseHeader::default());
-                Err(denial(error))
+                Err(denial_reason(error))
             }
             // A denial needs the leader's confirmation. Only this watch fails.
-            Err(error) => Err(denial(error)),
+            Err(error) => Err(denial_reason(error)),
             Ok(_) if create.start_revision < 0 => {
                 Err(Status::from(CommandError::Compacted(0)).text.into_owned())
             }
@@ -258,8 +258,8 @@ impl Stream<'_> {
     ) -> Rc<Group> {
         let kind = [labrpc::encode(&caller), create.encode_to_vec()].concat();
         if let Some(group) = self.groups.get(&kind) {
-            let (joined, response) = oneshot::channel();
-            if group.requests.send(Request::Join { id, from, joined }).is_ok() && response.await.is_ok() {
+            let (ack, response) = oneshot::channel();
+            if group.requests.send(Request::Join { id, from, ack }).is_ok() && response.await.is_ok() {
                 return group.clone();
             }
         }
@@ -294,7 +294,7 @@ impl Stream<'_> {
 
 /// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to decide whether to log in
 /// again.
-fn denial(error: impl Into<Status>) -> String {
+fn denial_reason(error: impl Into<Status>) -> String {
     let Status { code, text } = error.into();
     format!("rpc error: code = {code:?} desc = {text}")
 }
@@ -331,9 +331,9 @@ impl RunningGroup {
                 // Responding fails if the stream has ended.
                 Some(request) = requests.recv() => match (request, watcher.next_revision(&replica)) {
                     (Request::Progress(requester), next) => _ = requester.send(next - 1),
-                    (Request::Join { id, from, joined }, next) if from == next => {
+                    (Request::Join { id, from, ack }, next) if from == next => {
                         self.ids.borrow_mut().insert(id);
-                        let _ = joined.send(());
+                        let _ = ack.send(());
                     }
                     (Request::Join { .. }, _) => {}
                 },
@@ -388,7 +388,7 @@ impl RunningGroup {
     async fn end(&self, error: &CommandError) {
         let compact_revision = if let CommandError::Compacted(oldest) = error { *oldest } else { 0 };
         let cancel_reason = match error {
-            CommandError::Auth(error) => denial(*error),
+            CommandError::Auth(error) => denial_reason(*error),
             error => Status::from(error.clone()).text.into_owned(),
         };
         let header = self.ctx.current_header();

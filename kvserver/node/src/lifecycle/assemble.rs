@@ -85,7 +85,7 @@ pub(super) fn assemble(
         peers: peers.clone(),
         members: members.clone(),
         issuer: issuer.clone(),
-        started: Instant::now(),
+        started_at: Instant::now(),
     });
     let snapshot_requested = watch::Sender::new(false);
     let snapshotter = Snapshotter {
@@ -159,7 +159,7 @@ fn start_backend(
     let store = Box::new(store);
     Ok(match caller.admission.address_book.service {
         Service::Lab => {
-            let ends = caller.ends();
+            let ends = caller.lab_connections();
             let limits = settings.limits();
             let hooks = Box::new(NodeHooks { meter, next_snapshot });
             Backend::Lab(KvServer::start_from(host, me, ends, config, limits, store, hooks)?)
@@ -173,7 +173,7 @@ fn start_backend(
                 next_snapshot,
                 recorder,
             };
-            let ends = caller.store_ends();
+            let ends = caller.store_connections();
             let store = StoreServer::start(host, me, ends, config, store, machine, wal.clone())?;
             // A leader's handshake precedes its messages. The disk history in it is as new as the calls.
             let disks = caller.admission.disks.clone();
@@ -254,11 +254,11 @@ fn start_tasks(host: &dyn Host, node: &Targets, peers: &Rc<Peers>) {
     host.spawn(Box::pin(members.clone().watch_tolerance()));
     host.spawn(Box::pin(health.clone().log_problems()));
     host.spawn(Box::pin(peers.clone().gossip()));
-    host.spawn(Box::pin(forget_unused(router.clone(), admission.clone())));
+    host.spawn(Box::pin(clean_up_request_state(router.clone(), admission.clone())));
 }
 
 /// Frees what was kept for requests that are over.
-async fn forget_unused(router: Rc<Router>, admission: Rc<Admission>) {
+async fn clean_up_request_state(router: Rc<Router>, admission: Rc<Admission>) {
     loop {
         if router.engine.raft().has_joined() {
             router.disk_copy.clear();

@@ -89,8 +89,8 @@ pub(super) async fn open(
     let address_book = AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
     // To check a trace, the judge needs a file for every snapshot.
-    let trailing = if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
-    let (store, snapshot) = replay_committed(wal.clone(), saved, trailing, Meter::new(metrics))
+    let trailing_entries = if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
+    let (store, snapshot) = replay_committed(wal.clone(), saved, trailing_entries, Meter::new(metrics))
         .map_err(failed_to("read the snapshot"))?;
     Ok(Opened { wal, address_book, store, snapshot, last_index })
 }

@@ -158,7 +158,7 @@ impl Running {
     }
 
     /// Completes when the server has failed or wants to restart. Cancel-safe.
-    pub async fn interrupted(&self) -> Exit {
+    pub async fn wait_for_exit(&self) -> Exit {
         tokio::select! {
             message = self.host.ended() => Exit::Failed(message.unwrap_or_default()),
             () = self.peers.admission.address_book.restart.notified() => Exit::Restart,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 /// Runs until the server stops.
 pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc<AddressBook>) {
-    let mut logged = None;
+    let mut last_logged = None;
     let mut last_leader = None;
     let mut candidate_term = 0;
     loop {
@@ -26,13 +26,13 @@ pub(crate) async fn log_roles(engine: Engine, meter: Rc<Meter>, address_book: Rc
             last_leader = state.leader_id;
             meter.metrics.leader_changes.inc();
         }
-        if logged != Some(current) {
+        if last_logged != Some(current) {
             match state.leader_id {
                 _ if is_leader => tracing::info!(term = state.term, "leads"),
                 Some(leader) => tracing::info!(term = state.term, "following {leader}"),
                 None => tracing::info!(term = state.term, "no leader"),
             }
-            logged = Some(current);
+            last_logged = Some(current);
         }
         moved.await;
     }

@@ -63,8 +63,9 @@ impl Metadata for Announcements {
 impl Announcements {
     /// Returns the ID for a new server. `known` are the current and former members.
     pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, IdsExhausted> {
-        let invited = self.invitations.values().filter_map(|invitation| Some(invitation.used.as_ref()?.0));
-        let last = known.into_iter().chain(self.added.keys().copied()).chain(invited).max();
+        let invited_servers =
+            self.invitations.values().filter_map(|invitation| Some(invitation.used.as_ref()?.0));
+        let last = known.into_iter().chain(self.added.keys().copied()).chain(invited_servers).max();
         last.and_then(|last| last.0.checked_add(1)).map(Server).ok_or(IdsExhausted)
     }
 

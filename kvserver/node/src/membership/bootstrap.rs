@@ -118,12 +118,13 @@ impl NewServer<'_> {
         if created().any(|(_, view)| is_same_disk(view) == Some(true)) {
             return NextStep::Follow;
         }
-        let silent =
+        let unresponsive_peers =
             responses.iter().filter_map(|(server, response)| Some((*server, response.as_ref().err()?)));
-        let silent: Vec<_> = silent.filter(|(server, _)| !self.excluded_servers.contains(server)).collect();
-        if !silent.is_empty() {
+        let unresponsive_peers: Vec<_> =
+            unresponsive_peers.filter(|(server, _)| !self.excluded_servers.contains(server)).collect();
+        if !unresponsive_peers.is_empty() {
             let reasons: Vec<String> =
-                silent.iter().map(|(server, reason)| format!("{server}: {reason}")).collect();
+                unresponsive_peers.iter().map(|(server, reason)| format!("{server}: {reason}")).collect();
             return NextStep::Wait(format!(
                 "a new cluster is only created once all of its servers have responded, because a missing server may \
                  hold data. Missing: {}",
@@ -172,7 +173,7 @@ impl Bootstrap {
         while address_book.stage() == Stage::New {
             let (responses, services) = self.query_peers().await;
             let mismatch = self.service_mismatch(&responses, &services);
-            if let Some(service) = mismatch.as_ref().and_then(|(_, switch_to)| *switch_to) {
+            if let Some(service) = mismatch.as_ref().and_then(|(_, target_service)| *target_service) {
                 return address_book.restart_as(NextStart::Service(service));
             }
             let excluded = address_book.excluded_servers.borrow().clone();
@@ -204,7 +205,9 @@ impl Bootstrap {
                 }
                 step => {
                     let known_disks = responses.into_values().flatten().flat_map(|view| view.disks);
-                    let result = disks.learn(me, known_disks).and_then(|()| address_book.record_creation());
+                    let result = disks
+                        .import_identities(me, known_disks)
+                        .and_then(|()| address_book.record_creation());
                     match result {
                         Ok(()) if step == NextStep::Create => tracing::info!("created the cluster"),
                         Ok(()) => tracing::info!("joined the new cluster"),
@@ -394,12 +397,12 @@ mod tests {
 
     #[test]
     fn servers_with_the_same_backup_form_one_cluster() {
-        let with_name = |name: &str, view: Result<ClusterView, QueryError>| {
+        let with_cluster_name = |name: &str, view: Result<ClusterView, QueryError>| {
             view.map(|view| ClusterView { cluster: name.to_owned(), ..view })
         };
         let a = "kv, restored from backup a";
         let b = "kv, restored from backup b";
-        let same_backup = || with_name(a, new());
+        let same_backup = || with_cluster_name(a, new());
         assert_eq!(decide_restored(1, &[], Some(a), [same_backup(), same_backup()]), NextStep::Restore);
         assert_waits_for(
             decide_restored(2, &[], Some(a), [same_backup(), same_backup()]),
@@ -410,7 +413,7 @@ mod tests {
         // A server without the backup does not create the cluster.
         assert_waits_for(decide(1, &[], [same_backup(), new()]), "for s2 to restore the backup");
         assert_eq!(decide_restored(2, &[], Some(a), [new(), new()]), NextStep::Restore);
-        let created = || with_name(&format!("{a} on s1 (1f)"), view(true, &LIST[..1], &[]));
+        let created = || with_cluster_name(&format!("{a} on s1 (1f)"), view(true, &LIST[..1], &[]));
         assert_eq!(decide_restored(2, &[], Some(a), [created(), new()]), NextStep::Join(Server(1)));
         assert_eq!(decide(3, &[], [created(), new()]), NextStep::Join(Server(1)));
         assert_waits_for(decide_restored(2, &[], Some(b), [created(), new()]), "s1 has different data");

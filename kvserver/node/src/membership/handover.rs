@@ -66,10 +66,10 @@ impl Members {
         };
         let candidates =
             members.voters().iter().filter(|voter| **voter != self.settings.me && lag(voter) <= MAX_LAG);
-        let with_space = candidates.map(|voter| async {
+        let space_checks = candidates.map(|voter| async {
             self.has_space(*voter).await.filter(|has_space| *has_space).map(|_| *voter)
         });
-        let Some(to) = join_all(with_space).await.into_iter().flatten().min_by_key(lag) else { return };
+        let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag) else { return };
         tracing::warn!("the disk is nearly full; transferring leadership to {to}");
         if let Err(error) = raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {error}");

@@ -131,8 +131,8 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
     }
     if tls.is_some() {
         // Once the leader has announced this ID, only servers that have met it before can tell it from a removed one.
-        let greetings = addresses.iter().map(|address| query(settings, tls, address));
-        let _ = timeout(GREETING_TIMEOUT, join_all(greetings)).await;
+        let queries = addresses.iter().map(|address| query(settings, tls, address));
+        let _ = timeout(GREETING_TIMEOUT, join_all(queries)).await;
     }
     let mut servers = cluster(settings, tls, addresses.clone());
     let address = settings.members.get(&settings.me);

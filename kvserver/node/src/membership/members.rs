@@ -91,7 +91,7 @@ impl Members {
         }
         let members = self.raft.members();
         if let Some(removed) =
-            replaces.filter(|removed| !self.address_book.knows(*removed) || *removed == server)
+            replaces.filter(|removed| !self.address_book.is_known(*removed) || *removed == server)
         {
             return Err(NodeError::Invalid(format!(
                 "{server} cannot replace {removed}: the server being replaced must be another member of this cluster \
@@ -121,7 +121,7 @@ impl Members {
                      restart {server} with `--cluster-replace {old_member}`, or run `kv cluster leave {old_member}`"
                 )));
             }
-            self.introduce(server, address).await?;
+            self.announce_new_server(server, address).await?;
         }
         let mut target = self.members_without(&members, replaces);
         if stays_learner {
@@ -143,7 +143,7 @@ impl Members {
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
         let members = self.raft.members();
-        if !self.address_book.knows(server) {
+        if !self.address_book.is_known(server) {
             if self.announcements().added.contains_key(&server) {
                 return self.forget_announcements(server).await;
             }
@@ -165,10 +165,11 @@ impl Members {
     /// in progress or has failed.
     fn members_without(&self, members: &Membership, removed: Option<Server>) -> Membership {
         let announcements = self.announcements();
-        let stays = |server: &Server| Some(*server) != removed;
+        let is_retained = |server: &Server| Some(*server) != removed;
         let learners =
             members.learners().iter().copied().filter(|learner| announcements.is_learner(*learner));
-        Membership::of(members.voters().iter().copied().filter(stays)).with_learners(learners.filter(stays))
+        Membership::of(members.voters().iter().copied().filter(is_retained))
+            .with_learners(learners.filter(is_retained))
     }
 
     /// Whether a membership change is in progress.
@@ -185,17 +186,17 @@ impl Members {
         if self.router.store().is_err() {
             return Ok(());
         }
-        let forget = |announcements: &mut Announcements| {
+        let remove_announcements = |announcements: &mut Announcements| {
             announcements.added.remove(&server);
             announcements.moved.remove(&server);
             Ok(())
         };
-        self.router.update_metadata(forget).await
+        self.router.update_metadata(remove_announcements).await
     }
 
     /// Checks that a new server is reachable, and sends its address to all the others.
-    async fn introduce(&self, server: Server, address: Option<String>) -> Result<(), NodeError> {
-        let Ok(newcomer) = self.peers.get(server) else {
+    async fn announce_new_server(&self, server: Server, address: Option<String>) -> Result<(), NodeError> {
+        let Ok(new_peer) = self.peers.get(server) else {
             return Err(NodeError::Invalid(format!(
                 "invalid server {server}; IDs are numbers from 1 to 255"
             )));
@@ -210,9 +211,9 @@ impl Members {
         address_book.restrict_address(server, Some(new_address.clone()));
         let result = loop {
             let request = async {
-                let peer_gossip = newcomer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
+                let peer_gossip = new_peer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
                 let peer_gossip = peer_gossip.map_err(QueryError::Rpc)?;
-                newcomer.cluster_info().await.map(|(_, service)| (peer_gossip, service))
+                new_peer.cluster_info().await.map(|(_, service)| (peer_gossip, service))
             };
             let error = match timeout_at(deadline, request).await.ok() {
                 Some(Ok(result)) => break Ok(result),
@@ -328,9 +329,9 @@ impl Members {
     async fn check_majority(&self, voters: &BTreeSet<Server>) -> Result<(), NodeError> {
         let members = self.raft.members();
         let servers = members.all().union(voters).copied().collect::<Vec<_>>();
-        let (ClusterHealth { up: working, .. }, problems) = self.check_health(servers).await;
+        let (ClusterHealth { up: healthy_servers, .. }, problems) = self.check_health(servers).await;
         for (voters, verb) in [(members.voters(), "are"), (voters, "would be")] {
-            if !Membership::of(voters.iter().copied()).is_quorum(&working) {
+            if !Membership::of(voters.iter().copied()).is_quorum(&healthy_servers) {
                 let reasons = voters.iter().filter_map(|voter| problems.get(voter).cloned());
                 return Err(NodeError::Invalid(format!(
                     "the members {verb} {}, but {}, so there would be no working majority. Bring the \

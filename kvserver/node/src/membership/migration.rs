@@ -120,8 +120,8 @@ impl Migration {
         }
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
         let problems = join_all(others.map(|member| self.peer_migration_obstacle(member))).await;
-        let own_problem = migration_obstacle(settings).map(|reason| format!("{}: {reason}", settings.me));
-        let problems: Vec<String> = problems.into_iter().flatten().chain(own_problem).collect();
+        let local_problem = migration_obstacle(settings).map(|reason| format!("{}: {reason}", settings.me));
+        let problems: Vec<String> = problems.into_iter().flatten().chain(local_problem).collect();
         if !problems.is_empty() {
             return Err(NodeError::Invalid(problems.join("; ")));
         }
@@ -169,7 +169,7 @@ impl Migration {
                 sleep(GRACE_PERIOD).await;
                 return address_book.restart.notify_one();
             }
-            if state.leader_id.is_none() && self.others_run_the_store().await {
+            if state.leader_id.is_none() && self.peers_run_store().await {
                 return address_book.restart_as(NextStart::Service(Service::Store));
             }
             let _ = timeout(CHECK_INTERVAL, moved).await;
@@ -178,7 +178,7 @@ impl Migration {
 
     /// Whether another member runs the store. Only members whose disk this server already knows are considered, because
     /// another cluster may have the same name.
-    async fn others_run_the_store(&self) -> bool {
+    async fn peers_run_store(&self) -> bool {
         let Admission { address_book, disks, .. } = &*self.peers.admission;
         let requests = self.peers.members().map(async |(member, peer)| {
             let control = &peer.control;

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 pub(crate) struct Permits(RefCell<BTreeMap<Server, Permit>>);
 
 struct Permit {
-    until: Instant,
+    expires_at: Instant,
     /// The server's start number when it received the permit, if known.
     start: Option<u32>,
 }
@@ -29,11 +29,12 @@ impl Permits {
     pub(crate) fn record(&self, server: Server, duration: Duration, disks: &Disks) -> BTreeSet<Server> {
         let mut permits = self.0.borrow_mut();
         let now = Instant::now();
-        permits.retain(|server, permit| permit.until > now && permit.start == disks.start_number(*server));
+        permits
+            .retain(|server, permit| permit.expires_at > now && permit.start == disks.start_number(*server));
         permits.remove(&server);
         let others = permits.keys().copied().collect();
         if !duration.is_zero() {
-            permits.insert(server, Permit { until: now + duration, start: disks.start_number(server) });
+            permits.insert(server, Permit { expires_at: now + duration, start: disks.start_number(server) });
         }
         others
     }

@@ -10,10 +10,10 @@
 use crate::network::clients::{Clients, ConnectionHandler};
 use crate::peers::address_book::Stage;
 use crate::peers::admission::Admission;
-use crate::peers::counted::Counted;
+use crate::peers::counted::CountingStream;
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
-use crate::peers::revocable::Revocable;
-use crate::peers::rights::{Standing, outsider_message};
+use crate::peers::revocable::RevocableStream;
+use crate::peers::rights::{PeerStatus, outsider_message};
 use crate::settings::DIFFERENT_SERVICE_HINT;
 use kv_cluster::auth::{Channel, Client};
 use kv_cluster::handshake::{self, ClientExtension, Hello, Purpose, Reply, Welcome};
@@ -77,11 +77,11 @@ pub(crate) struct Services {
 }
 
 /// A connection after its handshake.
-struct Admitted {
+struct AdmittedConnection {
     stream: Box<dyn Stream>,
     hello: Hello,
     certificate: Option<PeerCertificate>,
-    standing: Standing,
+    peer_status: PeerStatus,
     /// The handler, unless the caller is a server.
     client_handler: Option<ConnectionHandler>,
 }
@@ -133,7 +133,7 @@ impl Acceptor {
             Node::Server(_) if address_book.stage() == Stage::New => {
                 Some(format!("{me} has an empty data directory and does not belong to a cluster yet"))
             }
-            Node::Server(server) if !address_book.knows(server) => Some(format!(
+            Node::Server(server) if !address_book.is_known(server) => Some(format!(
                 "{server} is not a member of this cluster. Start all initial members with the same member list, and \
                  additional servers with `--cluster-join`"
             )),
@@ -168,7 +168,7 @@ impl Acceptor {
         caller.is_some_and(|server| match self.admission.address_book.stage() {
             Stage::New => true,
             Stage::Checking | Stage::Returning if is_raft(hello) => true,
-            _ => !self.admission.address_book.knows(server) || !self.admission.is_peer(server),
+            _ => !self.admission.address_book.is_known(server) || !self.admission.is_peer(server),
         })
     }
 
@@ -178,8 +178,9 @@ impl Acceptor {
         if hello.purpose == Purpose::Control {
             return Ok(());
         }
-        let no_disk = || PeerRefusal::from("a server's handshake must include its disk identity".to_owned());
-        let identity = hello.card.as_ref().ok_or_else(no_disk)?;
+        let missing_disk_error =
+            || PeerRefusal::from("a server's handshake must include its disk identity".to_owned());
+        let identity = hello.card.as_ref().ok_or_else(missing_disk_error)?;
         self.admission.admit(server, identity, decode(extension).ok().as_ref(), None).await
     }
 
@@ -187,20 +188,22 @@ impl Acceptor {
     pub(crate) async fn serve(&self, socket: Box<dyn Stream>, address: SocketAddr) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address)).await;
         let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some(Admitted { mut stream, hello, certificate, standing, client_handler }) = admitted else {
+        let Some(AdmittedConnection { mut stream, hello, certificate, peer_status, client_handler }) =
+            admitted
+        else {
             return Ok(());
         };
-        if standing == Standing::Applicant {
+        if peer_status == PeerStatus::Applicant {
             // The server connects again once it is a member.
             let result =
                 tokio::time::timeout(HANDSHAKE_TIMEOUT, (self.services.applicant)(stream, hello.from));
             return result.await.unwrap_or(Ok(()));
         }
         if let Some(server) = hello.from.server() {
-            stream = Box::new(Counted { stream, traffic: self.metrics.etcd.peer(server) });
+            stream = Box::new(CountingStream { stream, traffic: self.metrics.etcd.peer(server) });
             if self.admission.tls.is_some() {
                 let admission = self.admission.clone();
-                stream = Revocable::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
+                stream = RevocableStream::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
             }
         }
         let trust_lost = async {
@@ -238,7 +241,11 @@ impl Acceptor {
 
     /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after sending it the
     /// reason.
-    async fn admit(&self, socket: Box<dyn Stream>, address: SocketAddr) -> io::Result<Option<Admitted>> {
+    async fn admit(
+        &self,
+        socket: Box<dyn Stream>,
+        address: SocketAddr,
+    ) -> io::Result<Option<AdmittedConnection>> {
         let address = Some(address);
         let (mut stream, certificate) = self.accept_tls(socket, address).await?;
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
@@ -267,19 +274,19 @@ impl Acceptor {
         if let Err(PeerRefusal { reason, .. }) = self.require_proof(&client, &hello).await {
             return handshake::refuse(&mut *stream, &reason).await.map(|()| None);
         }
-        let standing = match self.check_caller(&hello, certificate.as_ref(), &extension).await {
-            Ok(standing) => standing,
+        let peer_status = match self.check_caller(&hello, certificate.as_ref(), &extension).await {
+            Ok(peer_status) => peer_status,
             Err(refusal) => return self.refuse(&mut stream, hello.from, refusal).await.map(|()| None),
         };
         if wants_client_id && let Some((reservation, handler)) = self.services.clients.reserve(client.clone())
         {
             let reply = Reply { answer: Ok(self.welcome()), extension: reservation.to_extension() };
             handshake::reply(&mut *stream, reply).await?;
-            return Ok(Some(Admitted {
+            return Ok(Some(AdmittedConnection {
                 stream,
                 hello,
                 certificate,
-                standing,
+                peer_status,
                 client_handler: Some(handler),
             }));
         }
@@ -290,7 +297,7 @@ impl Acceptor {
         }
         if is_raft(&hello) {
             // A new server that has restarted needs its snapshot before the next gossip arrives.
-            self.admission.address_book.contacted.set(true);
+            self.admission.address_book.was_contacted.set(true);
         }
         let answer = Ok(self.welcome());
         let extension = self.admission.encoded_history();
@@ -299,7 +306,7 @@ impl Acceptor {
         let client_handler = hello.from.server().is_none();
         let client_handler =
             client_handler.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
-        Ok(Some(Admitted { stream, hello, certificate, standing, client_handler }))
+        Ok(Some(AdmittedConnection { stream, hello, certificate, peer_status, client_handler }))
     }
 
     /// Performs the TLS handshake if the cluster uses TLS. Also returns the caller's certificate.
@@ -321,21 +328,21 @@ impl Acceptor {
         hello: &Hello,
         certificate: Option<&PeerCertificate>,
         extension: &[u8],
-    ) -> Result<Standing, PeerRefusal> {
+    ) -> Result<PeerStatus, PeerRefusal> {
         let deadline = Instant::now() + GOSSIP_TIMEOUT;
         while self.decision_may_change(hello) && Instant::now() < deadline {
             self.admission.address_book.recheck.notify_one();
             tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
         }
-        let mut standing = Standing::Member;
+        let mut peer_status = PeerStatus::Member;
         let reason = match (certificate, hello.from) {
             (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
                 Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
             }
             (Some(certificate), Node::Server(server)) => match self.refusal_reason(hello) {
                 None => {
-                    standing = self.admission.standing(server, certificate).await;
-                    (!self.may_connect(server, hello, standing)).then(|| outsider_message(server))
+                    peer_status = self.admission.peer_status(server, certificate).await;
+                    (!self.may_connect(server, hello, peer_status)).then(|| outsider_message(server))
                 }
                 reason => reason,
             },
@@ -347,7 +354,7 @@ impl Acceptor {
                 Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain })
             }
             Some(reason) => Err(PeerRefusal::from(reason)),
-            None => self.check_disk(hello, extension).await.map(|()| standing),
+            None => self.check_disk(hello, extension).await.map(|()| peer_status),
         }
     }
 
@@ -364,14 +371,14 @@ impl Acceptor {
         Ok(())
     }
 
-    fn may_connect(&self, server: Server, hello: &Hello, standing: Standing) -> bool {
+    fn may_connect(&self, server: Server, hello: &Hello, peer_status: PeerStatus) -> bool {
         let is_control = hello.purpose == Purpose::Control;
-        match standing {
-            Standing::Member => true,
+        match peer_status {
+            PeerStatus::Member => true,
             // The disk is checked next.
-            Standing::Moved => !is_control && self.admission.disks.get(server).is_some(),
-            Standing::Applicant => is_control,
-            Standing::Outsider => false,
+            PeerStatus::Moved => !is_control && self.admission.disks.get(server).is_some(),
+            PeerStatus::Applicant => is_control,
+            PeerStatus::Outsider => false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::access::session::Sessions;
 use crate::etcd::EtcdServer;
-use crate::peers::counted::Counted;
+use crate::peers::counted::CountingStream;
 use crate::requests::engine::Backend;
 use kv_cluster::auth::{Channel, Client};
 use kv_cluster::tls::{AcceptOptions, PeerCertificate, Trust, log_refused_certificate};
@@ -34,7 +34,9 @@ pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sock
             let session = |channel| sessions.open(Client { address, channel, credentials: None }, false);
             let traffic = metrics.etcd.clients.clone();
             let Some(tls) = tls else {
-                return server.serve(session(Channel::Plain), Counted { stream: socket, traffic }).await;
+                return server
+                    .serve(session(Channel::Plain), CountingStream { stream: socket, traffic })
+                    .await;
             };
             let options = AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
             let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await;
@@ -43,7 +45,7 @@ pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sock
                 .inspect_err(|error| log_refused_certificate(address, error))?;
             let session = session(PeerCertificate::channel(certificate.as_ref()));
             tokio::select! {
-                ended = server.serve(session, Counted { stream, traffic }) => ended,
+                ended = server.serve(session, CountingStream { stream, traffic }) => ended,
                 () = Trust::new(&tls, certificate).ended_with(tokio::time::sleep) => Ok(()),
             }
         })

@@ -36,31 +36,31 @@ pub(super) struct Channels {
     pub(super) sockets: AddedSockets,
     /// Sockets for etcd clients.
     pub(super) etcd: AddedSockets,
-    pub(super) stopped: oneshot::Receiver<()>,
+    pub(super) stop_receiver: oneshot::Receiver<()>,
 }
 
 /// Sockets that are added while a server is running. They stay open if it restarts within the process.
 pub(super) struct AddedSockets {
     receiver: mpsc::UnboundedReceiver<TcpListener>,
-    received: Vec<TcpListener>,
+    listeners: Vec<TcpListener>,
     /// How many of them the running server uses.
-    used: usize,
+    used_count: usize,
 }
 
 impl AddedSockets {
     pub(super) fn channel() -> (mpsc::UnboundedSender<TcpListener>, AddedSockets) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        (sender, AddedSockets { receiver, received: Vec::new(), used: 0 })
+        (sender, AddedSockets { receiver, listeners: Vec::new(), used_count: 0 })
     }
 
     /// Returns the next socket that the server does not use yet. Cancel-safe.
     async fn next(&mut self) -> Option<Listener> {
         loop {
-            if self.used == self.received.len() {
-                self.received.push(self.receiver.recv().await?);
+            if self.used_count == self.listeners.len() {
+                self.listeners.push(self.receiver.recv().await?);
             }
-            self.used += 1;
-            match self.received[self.used - 1].try_clone().and_then(Listener::take) {
+            self.used_count += 1;
+            match self.listeners[self.used_count - 1].try_clone().and_then(Listener::take) {
                 Ok(listener) => return Some(listener),
                 Err(error) => tracing::error!("cannot listen on a new address: {error}"),
             }
@@ -109,19 +109,19 @@ async fn serve(
     channels: &mut Channels,
     started: &StartupSender,
 ) -> Result<bool, StartError> {
-    let Channels { requests, sockets, etcd, stopped } = channels;
+    let Channels { requests, sockets, etcd, stop_receiver: stopped } = channels;
     let mut server: Running = process.start(opened, None).await?;
     server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(server.address));
-    (sockets.used, etcd.used) = (0, 0);
+    (sockets.used_count, etcd.used_count) = (0, 0);
     let exit = loop {
         tokio::select! {
-            exit = server.interrupted() => break exit,
+            exit = server.wait_for_exit() => break exit,
             // An error means that the handle was dropped, which also stops the server.
             _ = &mut *stopped => {
                 // Otherwise new connections would wait in the sockets' queues until the process exits.
-                etcd.received.clear();
+                etcd.listeners.clear();
                 break server.drain().await;
             }
             Some(listener) = sockets.next() => server.listen(listener),

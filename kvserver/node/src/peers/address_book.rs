@@ -91,7 +91,7 @@ pub(crate) struct AddressBook {
     addresses: RefCell<BTreeMap<Server, ServerAddresses>>,
     /// The configured addresses of the other servers. These are tried as a fallback, because all servers may have moved
     /// at the same time.
-    configured: BTreeMap<Server, String>,
+    configured_addresses: BTreeMap<Server, String>,
     /// The servers that the settings list for the first time.
     pub(crate) newly_listed: BTreeSet<Server>,
     /// Candidate addresses for new servers. An address is adopted once the server responds at it.
@@ -112,7 +112,7 @@ pub(crate) struct AddressBook {
     /// Restarts this server from its disk, within the process.
     pub(crate) restart: Notify,
     /// Whether another server has contacted this one. Until then, a joining server is refused by all the others.
-    pub(crate) contacted: Cell<bool>,
+    pub(crate) was_contacted: Cell<bool>,
     /// Whether this server has yet to finish joining. That can take several starts.
     pub(crate) is_joining: Cell<bool>,
     /// Whether this server has been removed from the cluster.
@@ -194,7 +194,7 @@ impl AddressBook {
             initial_members,
             service,
             addresses: addresses.into(),
-            configured: settings.members.clone(),
+            configured_addresses: settings.members.clone(),
             newly_listed,
             candidates: RefCell::default(),
             removed_at: Cell::new(0),
@@ -205,7 +205,7 @@ impl AddressBook {
             recheck: Notify::new(),
             next_start: RefCell::default(),
             restart: Notify::new(),
-            contacted: Cell::new(false),
+            was_contacted: Cell::new(false),
             is_joining: Cell::new(dir.exists(JOINING_FILE)),
             removed: watch::Sender::new(false),
         };
@@ -289,7 +289,7 @@ impl AddressBook {
     }
 
     /// Whether a server is, was or is about to be a member of this cluster.
-    pub(crate) fn knows(&self, server: Server) -> bool {
+    pub(crate) fn is_known(&self, server: Server) -> bool {
         self.addresses.borrow().contains_key(&server)
     }
 
@@ -309,7 +309,7 @@ impl AddressBook {
         }
         let known = self.entry(server).map(|entry| entry.address);
         let configured =
-            self.configured.get(&server).filter(|configured| Some(*configured) != known.as_ref());
+            self.configured_addresses.get(&server).filter(|configured| Some(*configured) != known.as_ref());
         known.iter().chain(configured).cloned().collect()
     }
 

@@ -15,7 +15,7 @@ use crate::peers::disk_history::{
     DiskHistory, DiskIdentity, KnownServer, PeerRefusal, ProbeResult, RefusalAction,
 };
 use crate::peers::disks::Disks;
-use crate::peers::revocable::Revocable;
+use crate::peers::revocable::RevocableStream;
 use crate::peers::roster::Roster;
 use futures::future::join_all;
 use kv_cluster::Tls;
@@ -152,7 +152,7 @@ impl Admission {
         let (stream, reply, certificate) =
             handshake::call_with_certificate(socket, hello, &self.encoded_history(), self.tls.as_ref())
                 .await?;
-        let denied = |PeerRefusal { reason, consequence }| {
+        let to_denial = |PeerRefusal { reason, consequence }| {
             // Temporary refusals are not reported to operators.
             let is_temporary = consequence == RefusalAction::AskAgain;
             io::Error::new(
@@ -163,7 +163,7 @@ impl Admission {
         let welcome = reply.answer.map_err(|reason| {
             let refusal = PeerRefusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
             self.address_book.handle_refusal(&refusal);
-            denied(refusal)
+            to_denial(refusal)
         })?;
         let history = decode(&reply.extension).ok();
         if let Some(certificate) = &certificate {
@@ -171,11 +171,11 @@ impl Admission {
             self.accept_applicant(welcome.server, certificate);
         }
         let result = self.admit(welcome.server, &welcome.card, history.as_ref(), Some(address)).await;
-        result.map_err(denied)?;
+        result.map_err(to_denial)?;
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
         let mut trust = Trust::new(tls, Some(certificate));
-        Ok(Revocable::wrap(stream, Duration::ZERO, move || trust.holds()))
+        Ok(RevocableStream::wrap(stream, Duration::ZERO, move || trust.holds()))
     }
 
     /// Refuses a restarted server if the previously accepted incarnation is still running at its last address. The
@@ -214,8 +214,7 @@ impl Admission {
                     let admission = self.clone();
                     let addresses = addresses.clone();
                     tokio::task::spawn_local(async move {
-                        let result =
-                            admission.look_for_original(server, identity, addresses, started_at).await;
+                        let result = admission.find_original(server, identity, addresses, started_at).await;
                         if let Some(probe) = admission.probes.borrow_mut().get_mut(&server)
                             && probe.identity == identity
                         {
@@ -232,7 +231,7 @@ impl Admission {
         }
     }
 
-    async fn look_for_original(
+    async fn find_original(
         &self,
         server: Server,
         identity: DiskIdentity,

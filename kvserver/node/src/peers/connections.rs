@@ -5,7 +5,7 @@ use crate::peers::admission::Admission;
 use crate::peers::control::{
     ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, QueryError, query_server,
 };
-use crate::peers::counted::Counted;
+use crate::peers::counted::CountingStream;
 use crate::peers::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
 use crate::replication::{ReplicaEnd, StoreEnd};
 use crate::settings::{Service, Settings};
@@ -135,14 +135,14 @@ struct PeerConnector {
 
 impl PeerConnector {
     /// Returns why this server must not open such a connection at its current stage.
-    fn obstacle(&self) -> Option<&'static str> {
+    fn blocking_reason(&self) -> Option<&'static str> {
         let address_book = &self.admission.address_book;
         let purpose = self.hello.purpose;
         match address_book.stage() {
             Stage::New if !matches!(purpose, Purpose::Control | Purpose::Node) => {
                 Some("the cluster has not been created yet")
             }
-            Stage::Joining if !address_book.contacted.get() => {
+            Stage::Joining if !address_book.was_contacted.get() => {
                 Some("the cluster has not added this server yet")
             }
             // A handshake for any other purpose would make the others record this start.
@@ -157,7 +157,7 @@ impl PeerConnector {
 
     async fn dial(self: Rc<Self>) -> io::Result<Box<dyn Stream>> {
         let PeerConnector { hello, to, admission, attempts, refusals, metrics } = &*self;
-        if let Some(obstacle) = self.obstacle() {
+        if let Some(obstacle) = self.blocking_reason() {
             return Err(io::Error::new(ErrorKind::NotConnected, obstacle));
         }
         let addresses = admission.address_book.addresses_of(*to);
@@ -185,7 +185,7 @@ impl PeerConnector {
         if let Some(refusal) = refusal.filter(|refusal| previous.as_ref() != Some(refusal)) {
             tracing::error!("cannot connect to {to}: {refusal}");
         }
-        Ok(Box::new(Counted { stream: stream?, traffic: metrics.etcd.peer(*to) }))
+        Ok(Box::new(CountingStream { stream: stream?, traffic: metrics.etcd.peer(*to) }))
     }
 }
 
@@ -201,7 +201,7 @@ fn is_refusal(kind: ErrorKind) -> bool {
 }
 
 /// The store's connections to all other servers.
-pub(crate) struct StoreEnds {
+pub(crate) struct StoreConnections {
     pub(crate) raft: Vec<(Server, RaftEnd)>,
     pub(crate) replicas: BTreeMap<Server, ReplicaEnd>,
     pub(crate) leases: BTreeMap<Server, StoreEnd>,
@@ -219,31 +219,34 @@ pub(crate) struct Caller<'a> {
 
 impl Caller<'_> {
     /// Returns the connections that Raft and the lab service need.
-    pub(crate) fn ends(&self) -> Vec<PeerEnds> {
-        let ends = |server| PeerEnds {
+    pub(crate) fn lab_connections(&self) -> Vec<PeerEnds> {
+        let connect = |server| PeerEnds {
             server,
-            raft: self.end(server, Purpose::Raft),
-            kv: self.end(server, Purpose::Kv),
+            raft: self.endpoint(server, Purpose::Raft),
+            kv: self.endpoint(server, Purpose::Kv),
         };
-        self.others().map(ends).collect()
+        self.peer_ids().map(connect).collect()
     }
 
     /// Returns the connections that the store needs: to Raft, to replicas, and for leases.
-    pub(crate) fn store_ends(&self) -> StoreEnds {
-        StoreEnds {
-            raft: self.others().map(|server| (server, self.end(server, Purpose::StoreRaft))).collect(),
-            replicas: self.others().map(|server| (server, self.end(server, Purpose::Replica))).collect(),
-            leases: self.others().map(|server| (server, self.end(server, Purpose::Store))).collect(),
-            kv: self.others().map(|server| (server, self.end(server, Purpose::Kv))).collect(),
+    pub(crate) fn store_connections(&self) -> StoreConnections {
+        StoreConnections {
+            raft: self.peer_ids().map(|server| (server, self.endpoint(server, Purpose::StoreRaft))).collect(),
+            replicas: self
+                .peer_ids()
+                .map(|server| (server, self.endpoint(server, Purpose::Replica)))
+                .collect(),
+            leases: self.peer_ids().map(|server| (server, self.endpoint(server, Purpose::Store))).collect(),
+            kv: self.peer_ids().map(|server| (server, self.endpoint(server, Purpose::Kv))).collect(),
         }
     }
 
     /// Returns the clients for the other servers.
     pub(crate) fn peers(&self, raft: Raft) -> Peers {
         let peer = |server| {
-            let node = NodeClient::from(self.end(server, Purpose::Node));
-            let internal = PeerRpcClient::from(self.end(server, Purpose::Peer));
-            let control = ControlRpcClient::from(self.end(server, Purpose::Control));
+            let node = NodeClient::from(self.endpoint(server, Purpose::Node));
+            let internal = PeerRpcClient::from(self.endpoint(server, Purpose::Peer));
+            let control = ControlRpcClient::from(self.endpoint(server, Purpose::Control));
             (server, Peer { node, internal, control })
         };
         Peers {
@@ -251,18 +254,18 @@ impl Caller<'_> {
             raft,
             admission: self.admission.clone(),
             refusals: self.refusals.clone(),
-            clients: self.others().map(peer).collect(),
+            clients: self.peer_ids().map(peer).collect(),
             etcd_addresses: RefCell::default(),
         }
     }
 
     /// Returns all possible peer IDs. The membership can change, and an unused connection costs nothing.
-    fn others(&self) -> impl Iterator<Item = Server> {
+    fn peer_ids(&self) -> impl Iterator<Item = Server> {
         let me = self.settings.me;
         (1..=u8::MAX).map(Server).filter(move |server| *server != me)
     }
 
-    fn end<Req, Resp>(&self, to: Server, purpose: Purpose) -> End<Req, Resp>
+    fn endpoint<Req, Resp>(&self, to: Server, purpose: Purpose) -> End<Req, Resp>
     where
         Req: Serialize + RequestName + 'static,
         Resp: DeserializeOwned + 'static,

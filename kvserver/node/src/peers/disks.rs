@@ -29,7 +29,7 @@ pub(crate) struct Disks {
     pub(crate) identity: ServerIdentity,
     /// The history of this server's disk, as sent to peers.
     pub(crate) history: DiskHistory,
-    known: RefCell<BTreeMap<Server, KnownServer>>,
+    known_servers: RefCell<BTreeMap<Server, KnownServer>>,
     /// The servers that run a version that reports disk history.
     reports_history: RefCell<BTreeSet<Server>>,
     /// The servers that have reported their durable log index since their last start.
@@ -64,7 +64,7 @@ impl Disks {
             dir: dir.clone(),
             identity,
             history,
-            known: RefCell::new(known),
+            known_servers: RefCell::new(known),
             reports_history: RefCell::default(),
             has_reported: RefCell::default(),
             version: Cell::new(0),
@@ -101,9 +101,10 @@ impl Disks {
         match record.compare(identity.into(), history) {
             Ok(StartStatus::Same) => Ok(None),
             Ok(StartStatus::Restarted) => Ok(Some(record)),
-            Err(conflict) => {
-                Err(PeerRefusal { reason: explain(server, conflict), consequence: RefusalAction::Outdated })
-            }
+            Err(conflict) => Err(PeerRefusal {
+                reason: describe_conflict(server, conflict),
+                consequence: RefusalAction::Outdated,
+            }),
         }
     }
 
@@ -117,7 +118,7 @@ impl Disks {
         identity: DiskIdentity,
         address: Option<&str>,
     ) -> Result<(), PeerRefusal> {
-        let previous = self.known.borrow().get(&server).cloned();
+        let previous = self.known_servers.borrow().get(&server).cloned();
         let confirmed = previous.as_ref().map_or(0, |record| record.confirmed);
         let known_address = previous.as_ref().and_then(|record| record.address.clone());
         let record =
@@ -128,7 +129,7 @@ impl Disks {
         if previous.as_ref().is_none_or(|previous| previous.identity != identity) {
             self.has_reported.borrow_mut().remove(&server);
         }
-        self.known.borrow_mut().insert(server, record);
+        self.known_servers.borrow_mut().insert(server, record);
         let saved = match self.save() {
             // The file will be written later. Refusing the server would be worse than forgetting its start.
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
@@ -136,8 +137,8 @@ impl Disks {
         };
         saved.map_err(|error| {
             match previous {
-                Some(previous) => self.known.borrow_mut().insert(server, previous),
-                None => self.known.borrow_mut().remove(&server),
+                Some(previous) => self.known_servers.borrow_mut().insert(server, previous),
+                None => self.known_servers.borrow_mut().remove(&server),
             };
             format!("cannot write {}: {error}", self.dir.folder.path(FILE).display()).into()
         })
@@ -146,7 +147,7 @@ impl Disks {
     /// Records that a server's log is committed and durable up to `index`. The server either reported this for its
     /// current start or acknowledged it to this leader.
     pub(crate) fn confirm(&self, server: Server, start: Option<DiskIdentity>, index: Index) {
-        if let Some(record) = self.known.borrow_mut().get_mut(&server)
+        if let Some(record) = self.known_servers.borrow_mut().get_mut(&server)
             && start.is_none_or(|start| start == record.identity)
         {
             record.confirmed = record.confirmed.max(index);
@@ -172,35 +173,35 @@ impl Disks {
 
     /// Returns what is known about a server.
     pub(crate) fn get(&self, server: Server) -> Option<KnownServer> {
-        self.known.borrow().get(&server).cloned()
+        self.known_servers.borrow().get(&server).cloned()
     }
 
     /// Returns the disk identities of all known servers, including this one.
     pub(crate) fn all(&self, me: Server) -> BTreeMap<Server, DiskIdentity> {
-        let known = self.known.borrow();
+        let known = self.known_servers.borrow();
         let others = known.iter().map(|(server, record)| (*server, record.identity));
         others.chain([(me, DiskIdentity::from(&self.identity))]).collect()
     }
 
     /// Whether this server knows `server` and has recorded this disk ID for it.
     pub(crate) fn knows_disk(&self, server: Server, disk: u64) -> bool {
-        self.known.borrow().get(&server).is_some_and(|record| record.identity.disk == disk)
+        self.known_servers.borrow().get(&server).is_some_and(|record| record.identity.disk == disk)
     }
 
     /// Returns the start number that a server had when it last connected.
     pub(crate) fn start_number(&self, server: Server) -> Option<u32> {
-        self.known.borrow().get(&server).map(|record| record.identity.start)
+        self.known_servers.borrow().get(&server).map(|record| record.identity.start)
     }
 
     /// Adopts the disk identities that peers have recorded for servers this server has not seen.
-    pub(crate) fn learn(
+    pub(crate) fn import_identities(
         &self,
         me: Server,
         disks: impl Iterator<Item = (Server, DiskIdentity)>,
     ) -> io::Result<()> {
         for (server, identity) in disks.filter(|(server, _)| *server != me) {
             let record = KnownServer { identity, address: None, confirmed: 0 };
-            self.known.borrow_mut().entry(server).or_insert(record);
+            self.known_servers.borrow_mut().entry(server).or_insert(record);
         }
         self.save()
     }
@@ -217,7 +218,7 @@ impl Disks {
         let version = self.version.get();
         let written = self.written_version.clone();
         let folder = self.dir.folder.clone();
-        let known = self.known.borrow();
+        let known = self.known_servers.borrow();
         let line = |(server, KnownServer { identity, address, confirmed }): (&Server, &KnownServer)| {
             let DiskIdentity { disk, start, nonce } = identity;
             let address = address.as_deref().unwrap_or("-");
@@ -236,7 +237,7 @@ impl Disks {
     }
 }
 
-fn explain(server: Server, conflict: Conflict) -> String {
+fn describe_conflict(server: Server, conflict: Conflict) -> String {
     let cause = match conflict {
         Conflict::OtherDisk => "its disk has been replaced or wiped".to_owned(),
         Conflict::EarlierStart => "its data is older than the data from its last run".to_owned(),

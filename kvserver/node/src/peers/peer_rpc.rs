@@ -48,7 +48,7 @@ impl PeerRpc for PeerService {
 
     async fn gossip(self, _: Context, peer_gossip: Gossip) -> Gossip {
         let address_book = &self.admission.address_book;
-        address_book.contacted.set(true);
+        address_book.was_contacted.set(true);
         merge_gossip(&self.admission, peer_gossip);
         address_book.update_removed(&self.raft);
         gossip(address_book, &self.raft)
@@ -82,7 +82,7 @@ mod tests {
 
     /// The messages as encoded by the build at commit 780dd1a. That format is deployed, so this constant must never
     /// change.
-    const RELEASED: &str = "000102030401010206000005 01 0201020101610101680101020203 00000107 00010177 01 0201020101610101680101020203";
+    const RELEASED_ENCODING: &str = "000102030401010206000005 01 0201020101610101680101020203 00000107 00010177 01 0201020101610101680101020203";
 
     #[test]
     fn wire_format_matches_the_released_version() {
@@ -108,7 +108,7 @@ mod tests {
         let sent: Vec<String> = bytes.map(hex).collect();
         assert_eq!(
             sent.join(" "),
-            RELEASED,
+            RELEASED_ENCODING,
             "servers of two versions would misunderstand each other during an upgrade. Restore the order \
              and the types of fields and calls, and add new ones at the end"
         );

@@ -28,7 +28,7 @@ impl Peers {
     pub(crate) async fn rejoin(self: Rc<Self>) {
         let address_book = &self.admission.address_book;
         while address_book.stage() == Stage::Checking {
-            let responses = self.ask_peers().await;
+            let responses = self.query_peers().await;
             let mut refusals = responses.iter().filter_map(|(_, refusal)| refusal.as_ref());
             refusals.clone().for_each(|refusal| address_book.handle_refusal(refusal));
             if refusals.any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
@@ -50,7 +50,7 @@ impl Peers {
     }
 
     /// Asks all peers whether this server may rejoin. Returns those that responded, each with its refusal, if any.
-    async fn ask_peers(&self) -> Vec<(Server, Option<PeerRefusal>)> {
+    async fn query_peers(&self) -> Vec<(Server, Option<PeerRefusal>)> {
         let Admission { address_book, disks, .. } = &*self.admission;
         let requests = self.members().map(async |(server, peer)| {
             let addresses = address_book.addresses_of(server);

@@ -9,27 +9,27 @@ use std::time::Duration;
 use tokio::time::{Sleep, sleep};
 
 /// A stream that delivers no more data once `is_allowed` has returned false.
-pub(crate) struct Revocable<F> {
+pub(crate) struct RevocableStream<F> {
     stream: Box<dyn Stream>,
     is_allowed: F,
     /// How long responses to earlier requests can still be sent.
-    grace: Duration,
-    closing: Option<Pin<Box<Sleep>>>,
+    grace_period: Duration,
+    close_timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl<F: FnMut() -> bool + Unpin + 'static> Revocable<F> {
-    pub(crate) fn wrap(stream: Box<dyn Stream>, grace: Duration, is_allowed: F) -> Box<dyn Stream> {
-        Box::new(Revocable { stream, is_allowed, grace, closing: None })
+impl<F: FnMut() -> bool + Unpin + 'static> RevocableStream<F> {
+    pub(crate) fn wrap(stream: Box<dyn Stream>, grace_period: Duration, is_allowed: F) -> Box<dyn Stream> {
+        Box::new(RevocableStream { stream, is_allowed, grace_period, close_timer: None })
     }
 }
 
-impl<F: FnMut() -> bool + Unpin> AsyncRead for Revocable<F> {
+impl<F: FnMut() -> bool + Unpin> AsyncRead for RevocableStream<F> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.closing.is_none() {
+        if self.close_timer.is_none() {
             let filled = buffer.filled().len();
             ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
             if (self.is_allowed)() {
@@ -37,13 +37,13 @@ impl<F: FnMut() -> bool + Unpin> AsyncRead for Revocable<F> {
             }
             buffer.set_filled(filled);
         }
-        let grace = self.grace;
-        ready!(self.closing.get_or_insert_with(|| Box::pin(sleep(grace))).as_mut().poll(context));
+        let grace_period = self.grace_period;
+        ready!(self.close_timer.get_or_insert_with(|| Box::pin(sleep(grace_period))).as_mut().poll(context));
         Poll::Ready(Err(io::Error::new(ErrorKind::PermissionDenied, "the other server is no longer trusted")))
     }
 }
 
-impl<F: Unpin> AsyncWrite for Revocable<F> {
+impl<F: Unpin> AsyncWrite for RevocableStream<F> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

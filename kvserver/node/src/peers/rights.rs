@@ -24,7 +24,7 @@ const APPLICANT_TTL: Duration = Duration::from_secs(300);
 
 /// What a server that connects may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum PeerStatus {
     /// Everything.
     Member,
     /// Everything, provided that it has restarted from the member's disk. Its key is new, and so is its address.
@@ -60,7 +60,7 @@ impl Admission {
             || self.raft.get().is_some_and(|raft| raft.state().leader_id == Some(server))
             || self.members().contains(&server)
             // The log does not say who the members are yet.
-            || (matches!(self.address_book.stage(), Stage::New | Stage::Joining) && self.address_book.knows(server))
+            || (matches!(self.address_book.stage(), Stage::New | Stage::Joining) && self.address_book.is_known(server))
     }
 
     /// Whether an ID has ever been used. The settings may list servers that have not joined yet.
@@ -103,22 +103,22 @@ impl Admission {
     }
 
     /// Judges the certificate of a caller that claims to be this server, and whose certificate has that name.
-    pub(crate) async fn standing(&self, server: Server, certificate: &PeerCertificate) -> Standing {
+    pub(crate) async fn peer_status(&self, server: Server, certificate: &PeerCertificate) -> PeerStatus {
         if !self.is_peer(server) {
             return if self.accept_applicant(server, certificate) {
-                Standing::Applicant
+                PeerStatus::Applicant
             } else {
-                Standing::Outsider
+                PeerStatus::Outsider
             };
         }
         let key = certificate.key();
         if self.roster.key(server).is_none_or(|known| known == key) {
-            return Standing::Member;
+            return PeerStatus::Member;
         }
-        match self.learn_key(server).await {
-            Some(actual) if actual == key => Standing::Member,
-            Some(_) => Standing::Outsider,
-            None => Standing::Moved,
+        match self.discover_key(server).await {
+            Some(actual) if actual == key => PeerStatus::Member,
+            Some(_) => PeerStatus::Outsider,
+            None => PeerStatus::Moved,
         }
     }
 
@@ -127,7 +127,7 @@ impl Admission {
         self.tls.as_ref().and_then(|tls| tls.key()) == Some(certificate.key())
     }
 
-    fn members_named_in(&self, certificate: &PeerCertificate) -> impl Iterator<Item = Server> {
+    fn members_in_certificate(&self, certificate: &PeerCertificate) -> impl Iterator<Item = Server> {
         self.members().into_iter().filter(|member| certificate.is_valid_for(&server_name(member)))
     }
 
@@ -135,20 +135,20 @@ impl Admission {
     pub(crate) fn is_known_member(&self, certificate: &PeerCertificate) -> bool {
         let key = Some(certificate.key());
         self.is_own_certificate(certificate)
-            || self.members_named_in(certificate).any(|member| self.roster.key(member) == key)
+            || self.members_in_certificate(certificate).any(|member| self.roster.key(member) == key)
     }
 
     /// Whether a client's certificate is a member's. Asks the member if the key is unknown.
     pub(crate) async fn is_member(&self, certificate: &PeerCertificate) -> bool {
         if !self.is_known_member(certificate) {
             let others =
-                self.members_named_in(certificate).filter(|member| *member != self.address_book.me());
-            join_all(others.map(|member| self.learn_key(member))).await;
+                self.members_in_certificate(certificate).filter(|member| *member != self.address_book.me());
+            join_all(others.map(|member| self.discover_key(member))).await;
         }
         self.is_known_member(certificate)
     }
 
-    async fn learn_key(&self, server: Server) -> Option<KeyId> {
+    async fn discover_key(&self, server: Server) -> Option<KeyId> {
         let key = self.fetch_certificate(server).await?.key();
         self.roster.set_key(server, &key);
         Some(key)

@@ -19,7 +19,7 @@ struct Report {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Stored {
+struct RosterState {
     /// Without it, a server that has missed a change would refuse the new leader, and never catch up.
     newest: Report,
     keys: BTreeMap<Server, KeyId>,
@@ -34,19 +34,19 @@ pub(crate) struct LocalView {
 
 pub(crate) struct Roster {
     dir: DataDir,
-    stored: RefCell<Stored>,
+    state: RefCell<RosterState>,
 }
 
 impl Roster {
     pub(crate) fn open(dir: &DataDir) -> io::Result<Roster> {
         let stored =
             dir.read(FILE)?.map(|text| serde_json::from_str(&text).map_err(|_| dir.bad_line(FILE, &text)));
-        Ok(Roster { stored: RefCell::new(stored.transpose()?.unwrap_or_default()), dir: dir.clone() })
+        Ok(Roster { state: RefCell::new(stored.transpose()?.unwrap_or_default()), dir: dir.clone() })
     }
 
     /// Returns the members according to the newest information. Both count if it is unclear which is newer.
     pub(crate) fn members(&self, mut local: LocalView) -> BTreeSet<Server> {
-        let Report { index, members } = &self.stored.borrow().newest;
+        let Report { index, members } = &self.state.borrow().newest;
         if *index > local.last_index {
             local.members.clear();
         }
@@ -58,7 +58,7 @@ impl Roster {
 
     /// Records the members according to a member with this commit index.
     pub(crate) fn report(&self, index: Index, mut members: BTreeSet<Server>) {
-        let mut stored = self.stored.borrow_mut();
+        let mut stored = self.state.borrow_mut();
         if index == stored.newest.index {
             members.extend(&stored.newest.members);
         }
@@ -73,18 +73,18 @@ impl Roster {
 
     /// Returns the key that a server is known to use.
     pub(crate) fn key(&self, server: Server) -> Option<KeyId> {
-        self.stored.borrow().keys.get(&server).cloned()
+        self.state.borrow().keys.get(&server).cloned()
     }
 
     pub(crate) fn set_key(&self, server: Server, key: &KeyId) {
-        let mut stored = self.stored.borrow_mut();
+        let mut stored = self.state.borrow_mut();
         if stored.keys.insert(server, key.clone()).as_ref() != Some(key) {
             self.save(&stored);
         }
     }
 
     /// A failure is not fatal, because the other members provide the same information again.
-    fn save(&self, stored: &Stored) {
+    fn save(&self, stored: &RosterState) {
         let json = serde_json::to_string(stored).expect("the keys of the map are text");
         if let Err(error) = self.dir.write(FILE, &json) {
             tracing::warn!("cannot write {}: {error}", self.dir.folder.path(FILE).display());

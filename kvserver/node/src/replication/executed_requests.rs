@@ -22,10 +22,10 @@ pub struct RequestId {
 
 /// The requests that have been executed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExecutedRequests(BTreeMap<u8, Executed>);
+pub struct ExecutedRequests(BTreeMap<u8, ExecutedNumbers>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Executed {
+struct ExecutedNumbers {
     start: u64,
     /// Requests with lower numbers are never proposed again.
     below: u64,
@@ -42,7 +42,7 @@ impl ExecutedRequests {
             return false;
         }
         if id.start > executed.start {
-            *executed = Executed { start: id.start, ..Executed::default() };
+            *executed = ExecutedNumbers { start: id.start, ..ExecutedNumbers::default() };
         }
         if id.answered_below > executed.below {
             executed.below = id.answered_below;

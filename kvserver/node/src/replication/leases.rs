@@ -67,10 +67,10 @@ pub struct Shared<M: Machine> {
     me: Server,
     host: Rc<dyn Host>,
     replica: Replica<M>,
-    others: BTreeMap<Server, StoreEnd>,
+    peers: BTreeMap<Server, StoreEnd>,
     deadlines: RefCell<Deadlines>,
     /// The IDs that must not be granted now, because their expiry entries are about to be appended.
-    reserved: Rc<RefCell<BTreeSet<LeaseId>>>,
+    reserved_ids: Rc<RefCell<BTreeSet<LeaseId>>>,
 }
 
 /// The expiry time of each lease.
@@ -101,24 +101,27 @@ impl Deadlines {
 }
 
 impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
-    /// Starts tracking leases on this replica's server. `others` are the connections to the other servers.
+    /// Starts tracking leases on this replica's server. `peers` are the connections to the other servers.
     pub fn start(
         host: Rc<dyn Host>,
         me: Server,
         replica: Replica<M>,
-        others: BTreeMap<Server, StoreEnd>,
+        peers: BTreeMap<Server, StoreEnd>,
     ) -> Self {
         let deadlines = RefCell::default();
-        let reserved: Rc<RefCell<BTreeSet<LeaseId>>> = Rc::default();
+        let reserved_ids: Rc<RefCell<BTreeSet<LeaseId>>> = Rc::default();
         replica.set_delay_check({
-            let reserved = reserved.clone();
+            let reserved_ids = reserved_ids.clone();
             move |command| {
-                let reserved = reserved.borrow();
-                !reserved.is_empty()
-                    && Entry::decode(command).granted_lease().is_some_and(|lease| reserved.contains(&lease))
+                let reserved_ids = reserved_ids.borrow();
+                !reserved_ids.is_empty()
+                    && Entry::decode(command)
+                        .granted_lease()
+                        .is_some_and(|lease| reserved_ids.contains(&lease))
             }
         });
-        let leases = Leases(Rc::new(Shared { me, host: host.clone(), replica, others, deadlines, reserved }));
+        let leases =
+            Leases(Rc::new(Shared { me, host: host.clone(), replica, peers, deadlines, reserved_ids }));
         let tracker = leases.clone();
         host.spawn(Box::pin(async move { tracker.track_expiry().await }));
         leases
@@ -137,7 +140,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             if state.role != Role::Leader {
                 *self.deadlines.borrow_mut() = Deadlines::default();
             } else if self.deadlines.borrow().term == state.term {
-                self.expire_due(state.term).await;
+                self.expire_due_leases(state.term).await;
             } else if self.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
                 // At this point, this server has executed everything that earlier leaders committed.
                 let leases: Vec<LeaseId> = self
@@ -176,7 +179,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
     }
 
-    async fn expire_due(&self, term: Term) {
+    async fn expire_due_leases(&self, term: Term) {
         let due: Vec<LeaseId> = {
             let deadlines = &mut *self.deadlines.borrow_mut();
             let now = self.host.now();
@@ -189,7 +192,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         if due.is_empty() {
             return;
         }
-        self.reserved.borrow_mut().extend(&due);
+        self.reserved_ids.borrow_mut().extend(&due);
         let still_expiring = || {
             self.update_timers();
             due.iter()
@@ -199,13 +202,13 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         };
         let deadline = self.host.now() + EXPIRY_TIMEOUT;
         // A revocation and a new grant may be on their way into the log.
-        let flushed = select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
-        if let Either::Left((Ok(()), _)) = flushed {
+        let flush_result = select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
+        if let Either::Left((Ok(()), _)) = flush_result {
             let expire =
                 async |lease| self.replica.execute(&encode(&Entry::Expiry { lease, term }), deadline).await;
             join_all(still_expiring().into_iter().map(expire)).await;
         }
-        self.reserved.borrow_mut().clear();
+        self.reserved_ids.borrow_mut().clear();
         // These entries may still be committed, so their leases cannot be renewed. Try again at the next check.
         for lease in still_expiring() {
             self.deadlines.borrow_mut().set(lease, self.host.now());
@@ -218,7 +221,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     /// # Errors
     /// Returns an error if no leader confirmed the renewal in time.
     pub async fn renew(&self, leases: Vec<LeaseId>, deadline: Duration) -> Result<Vec<i64>, RequestError> {
-        self.ask_leader(deadline, async |leader| match leader {
+        self.call_leader(deadline, async |leader| match leader {
             None => self.renew_as_leader(&leases).await,
             Some(end) => StoreRpcClient::from(end)
                 .renew(context(), leases.clone())
@@ -237,8 +240,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         lease: LeaseId,
         deadline: Duration,
     ) -> Result<Option<(i64, i64)>, RequestError> {
-        self.ask_leader(deadline, async |leader| match leader {
-            None => self.remaining_as_leader(lease).await,
+        self.call_leader(deadline, async |leader| match leader {
+            None => self.ttl_as_leader(lease).await,
             Some(end) => StoreRpcClient::from(end)
                 .remaining(context(), lease)
                 .await
@@ -247,20 +250,21 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         .await
     }
 
-    async fn ask_leader<T>(
+    async fn call_leader<T>(
         &self,
         deadline: Duration,
-        ask: impl AsyncFn(Option<StoreEnd>) -> Result<T, NotAccepted>,
+        call: impl AsyncFn(Option<StoreEnd>) -> Result<T, NotAccepted>,
     ) -> Result<T, RequestError> {
-        let Shared { me, host, replica, others, .. } = &**self;
+        let Shared { me, host, replica, peers, .. } = &**self;
         let attempts = async {
             loop {
                 let leader = replica.raft().state().leader_id;
-                let remote = leader.and_then(|leader| others.get(&leader).cloned());
-                let can_ask = leader == Some(*me) || remote.is_some();
+                let remote = leader.and_then(|leader| peers.get(&leader).cloned());
+                let is_reachable = leader == Some(*me) || remote.is_some();
                 let moved = pin!(replica.raft().moved());
-                let interrupted = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
-                if can_ask && let Either::Left((Ok(answer), _)) = select(pin!(ask(remote)), interrupted).await
+                let interruption = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
+                if is_reachable
+                    && let Either::Left((Ok(answer), _)) = select(pin!(call(remote)), interruption).await
                 {
                     return answer;
                 }
@@ -289,7 +293,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         Ok(leases.iter().map(|lease| self.reset_ttl(*lease)).collect())
     }
 
-    async fn remaining_as_leader(&self, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
+    async fn ttl_as_leader(&self, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
         self.confirm_leadership().await?;
         let deadlines = self.deadlines.borrow();
         let remaining = deadlines
@@ -307,6 +311,6 @@ impl<M: Machine + AsMut<StoreMachine>> StoreRpc for Leases<M> {
     }
 
     async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
-        self.remaining_as_leader(lease).await
+        self.ttl_as_leader(lease).await
     }
 }

@@ -29,7 +29,7 @@ pub use migration::{lab_request, migration_entry, read_migration_entry};
 pub(crate) use replica::ConfirmedBy;
 pub use replica::Replica;
 pub use rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE};
-pub(crate) use sessions::access_for;
+pub(crate) use sessions::required_access;
 pub use snapshot::{Part, SnapshotParts, is_store_snapshot, load, save};
 pub use store_machine::{Entry, EntryResult, StoreMachine};
 pub use watcher::Watcher;

@@ -64,7 +64,7 @@ pub struct Shared<M: Machine> {
     me: Server,
     host: Rc<dyn Host>,
     /// The connections to the other servers.
-    others: BTreeMap<Server, ReplicaEnd>,
+    peers: BTreeMap<Server, ReplicaEnd>,
     /// Set when the server starts. Raft may deliver entries before that.
     raft: OnceCell<Raft>,
     state: RefCell<State<M>>,
@@ -81,7 +81,7 @@ pub struct Shared<M: Machine> {
     proposals: proposals::Queue,
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
-    is_older: OnceCell<Box<dyn Fn(Server) -> bool>>,
+    is_older_version: OnceCell<Box<dyn Fn(Server) -> bool>>,
 }
 
 type CommandCheck = Box<dyn Fn(&[u8]) -> bool>;
@@ -94,7 +94,7 @@ struct State<M: Machine> {
     jitter: u64,
     last_number: u64,
     /// The requests that this server has accepted but not answered.
-    waiting: BTreeMap<u64, proposals::Waiter<M::Answer>>,
+    waiters: BTreeMap<u64, proposals::Waiter<M::Answer>>,
 }
 
 /// The result for a waiting request.
@@ -139,7 +139,7 @@ impl<M: Machine> State<M> {
                 }
                 let is_current = last_start == self.start;
                 let is_lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
-                let numbers: Vec<u64> = self.waiting.keys().copied().filter(is_lost).collect();
+                let numbers: Vec<u64> = self.waiters.keys().copied().filter(is_lost).collect();
                 numbers.into_iter().for_each(|number| self.complete(number, Outcome::LOST));
             }
         }
@@ -151,12 +151,12 @@ impl<M: Machine> State<M> {
         self.start = self.log.executed.last_start(me.0) + 1 + self.jitter;
         // The other pending requests' entries will be refused too. Requests that were executed have already been
         // answered.
-        let waiting = std::mem::take(&mut self.waiting);
-        waiting.into_values().for_each(|waiter| waiter.finish(outcome()));
+        let waiters = std::mem::take(&mut self.waiters);
+        waiters.into_values().for_each(|waiter| waiter.finish(outcome()));
     }
 
     fn complete(&mut self, number: u64, outcome: Outcome<M::Answer>) {
-        if let Some(waiter) = self.waiting.remove(&number) {
+        if let Some(waiter) = self.waiters.remove(&number) {
             waiter.finish(outcome);
         }
     }
@@ -170,7 +170,7 @@ impl<M: Machine> Replica<M> {
     pub fn start<E>(
         host: Rc<dyn Host>,
         me: Server,
-        others: BTreeMap<Server, ReplicaEnd>,
+        peers: BTreeMap<Server, ReplicaEnd>,
         machine: M,
         start_raft: impl FnOnce(Deliver) -> Result<Raft, E>,
     ) -> Result<Self, E> {
@@ -182,14 +182,14 @@ impl<M: Machine> Replica<M> {
             start: ((host.now().as_millis() as u64) << 20) + jitter,
             jitter,
             last_number: 0,
-            waiting: BTreeMap::new(),
+            waiters: BTreeMap::new(),
         };
         let (reads, read_receiver) = mpsc::unbounded_channel();
         let (proposals, proposal_receiver) = mpsc::unbounded_channel();
         let replica = Replica(Rc::new(Shared {
             me,
             host,
-            others,
+            peers,
             raft: OnceCell::new(),
             state: RefCell::new(state),
             executed: Notify::new(),
@@ -199,7 +199,7 @@ impl<M: Machine> Replica<M> {
             reads,
             proposals,
             confirmed_term: Cell::new(None),
-            is_older: OnceCell::new(),
+            is_older_version: OnceCell::new(),
         }));
         let receiver = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
@@ -269,11 +269,11 @@ impl<M: Machine> Replica<M> {
     /// received one of the newer calls. Only the first call has an effect.
     pub fn set_version_check(&self, is_older: impl Fn(Server) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.is_older.set(Box::new(is_older));
+        let _ = self.is_older_version.set(Box::new(is_older));
     }
 
     fn leader_has_new_calls(&self) -> bool {
-        let check = self.is_older.get().zip(self.raft().state().leader_id);
+        let check = self.is_older_version.get().zip(self.raft().state().leader_id);
         check.is_none_or(|(is_older, leader)| !is_older(leader))
     }
 
@@ -346,7 +346,7 @@ impl<M: Machine> Replica<M> {
         match self.raft().state().leader_id {
             Some(leader) if leader == self.me => Ok(None),
             Some(leader) => {
-                let connection = self.others.get(&leader).cloned();
+                let connection = self.peers.get(&leader).cloned();
                 connection
                     .map(|connection| Some(ReplicaRpcClient::from(connection)))
                     .ok_or(NotAccepted::NotLeader)

@@ -12,7 +12,7 @@ use raftlab_types::{KvCall, KvOutcome, Op};
 const MAX_VALUE_BYTES: usize = 1 << 20;
 
 /// Returns the access that an operation needs. The outcomes of an append and a compare-and-swap depend on the value.
-pub(crate) fn access_for(call: &KvCall) -> Access {
+pub(crate) fn required_access(call: &KvCall) -> Access {
     match call {
         KvCall::Get { .. } => Access::Read,
         KvCall::Put { .. } | KvCall::Delete { .. } => Access::Write,
@@ -28,7 +28,7 @@ impl StoreMachine {
     }
 
     /// Executes an operation unless it is a duplicate.
-    pub(crate) fn execute_numbered(&mut self, caller: &Caller, op: Op, call: &KvCall) -> KvOutcome {
+    pub(crate) fn execute_deduplicated(&mut self, caller: &Caller, op: Op, call: &KvCall) -> KvOutcome {
         let auth = self.store.auth();
         if auth.enabled && self.store.authorize(caller, Requirement::Login).is_err() {
             // An earlier attempt may have been executed while the login was still valid.
@@ -69,12 +69,15 @@ impl StoreMachine {
     /// Executes an operation. It fails if the caller lacks the permission.
     pub(crate) fn execute_call(&mut self, caller: &Caller, call: &KvCall) -> KvOutcome {
         let key: Bytes = call.key().into();
-        if self.store.authorize(caller, Requirement::Keys(access_for(call), &Keys::One(key.clone()))).is_err()
+        if self
+            .store
+            .authorize(caller, Requirement::Keys(required_access(call), &Keys::One(key.clone())))
+            .is_err()
         {
             return KvOutcome::Failed {};
         }
         // Finding the key is most of the cost, so it is skipped if the value does not matter.
-        let current = (access_for(call) == Access::ReadWrite).then(|| self.store.value(&key));
+        let current = (required_access(call) == Access::ReadWrite).then(|| self.store.value(&key));
         let current = current.flatten().cloned().unwrap_or_default();
         let (value, outcome) = match call {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },

@@ -43,7 +43,7 @@ enum Content {
 
 /// A snapshot that is being written. While it exists, the store retains the versions that it needs.
 pub struct SnapshotParts {
-    first: Option<Part>,
+    first_part: Option<Part>,
     user_sessions: BTreeMap<String, Sessions>,
     snapshot: Snapshot,
 }
@@ -54,7 +54,7 @@ impl SnapshotParts {
         let StoreMachine { store, sessions, user_sessions, .. } = log.machine.as_mut();
         let snapshot = store.snapshot();
         let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
-        SnapshotParts { first: Some(Part(Some(first))), user_sessions: user_sessions.clone(), snapshot }
+        SnapshotParts { first_part: Some(Part(Some(first))), user_sessions: user_sessions.clone(), snapshot }
     }
 
     /// Leaves out the key that signs tokens, so that whoever has a backup cannot log in to the running cluster.
@@ -71,7 +71,7 @@ impl SnapshotParts {
     /// Returns an error if the store has been replaced by another server's snapshot, in which case this snapshot cannot
     /// be completed.
     pub fn next(&mut self, machine: &StoreMachine) -> io::Result<Option<Part>> {
-        if let Some(first) = self.first.take() {
+        if let Some(first) = self.first_part.take() {
             return Ok(Some(first));
         }
         if !self.snapshot.metadata.is_empty() {
@@ -148,11 +148,11 @@ pub fn save(log: &mut Log<StoreMachine>, out: &mut (impl Write + ?Sized)) -> io:
 /// # Errors
 /// Returns an error if reading fails or the snapshot is invalid.
 pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
-    let not_a_store = || io::Error::other("not a store snapshot");
+    let format_error = || io::Error::other("not a store snapshot");
     let mut first_bytes = [0; MAGIC.len()];
-    reader.read_exact(&mut first_bytes).map_err(|_| not_a_store())?;
+    reader.read_exact(&mut first_bytes).map_err(|_| format_error())?;
     let first = if is_store_snapshot(&first_bytes) { Part::read(&mut reader)? } else { None };
-    let Some(Content::Head(executed, sessions, head)) = first else { return Err(not_a_store()) };
+    let Some(Content::Head(executed, sessions, head)) = first else { return Err(format_error()) };
     let mut builder = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     let mut user_sessions = BTreeMap::new();
     while let Some(part) = Part::read(&mut reader)? {

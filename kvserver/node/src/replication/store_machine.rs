@@ -130,7 +130,7 @@ impl StoreMachine {
             }
             Entry::Expiry { .. } => EntryResult::Store(Err(CommandError::NoLease)),
             Entry::Call(call) => EntryResult::Call(self.execute_call(caller, &call)),
-            Entry::Numbered(op, call) => EntryResult::Call(self.execute_numbered(caller, op, &call)),
+            Entry::Numbered(op, call) => EntryResult::Call(self.execute_deduplicated(caller, op, &call)),
         }
     }
 

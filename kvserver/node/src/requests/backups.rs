@@ -22,7 +22,7 @@ struct Backup {
     /// The number of parts sent.
     parts_sent: u64,
     /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a part.
-    rest: Vec<u8>,
+    unsent_bytes: Vec<u8>,
     last_request: Instant,
 }
 
@@ -42,7 +42,7 @@ impl Backups {
         let revision = store.with_store(kv_store::Store::revision);
         backups.insert(
             id,
-            Backup { parts, revision, parts_sent: 0, rest: Vec::new(), last_request: Instant::now() },
+            Backup { parts, revision, parts_sent: 0, unsent_bytes: Vec::new(), last_request: Instant::now() },
         );
         Ok(())
     }
@@ -68,17 +68,19 @@ impl Backups {
             .filter(|backup| backup.parts_sent == parts_received)
             .ok_or_else(cannot_resume)?;
         (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
-        if backup.rest.is_empty() {
+        if backup.unsent_bytes.is_empty() {
             match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
-                Ok(Some(part)) => part.write(&mut backup.rest).expect("writing to memory does not fail"),
+                Ok(Some(part)) => {
+                    part.write(&mut backup.unsent_bytes).expect("writing to memory does not fail")
+                }
                 result => {
                     backups.remove(&id);
                     return result.map(|_| None).map_err(|_| cannot_resume());
                 }
             }
         }
-        let rest = backup.rest.split_off(backup.rest.len().min(MAX_PART_BYTES));
-        let bytes = std::mem::replace(&mut backup.rest, rest);
+        let rest = backup.unsent_bytes.split_off(backup.unsent_bytes.len().min(MAX_PART_BYTES));
+        let bytes = std::mem::replace(&mut backup.unsent_bytes, rest);
         Ok(Some(BackupPart { number: id, revision: backup.revision, bytes }))
     }
 }

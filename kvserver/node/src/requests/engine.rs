@@ -60,7 +60,7 @@ impl Engine {
     }
 
     /// Returns the index of the last applied entry.
-    pub(crate) fn applied(&self) -> Index {
+    pub(crate) fn applied_index(&self) -> Index {
         match &self.backend {
             Backend::Store(server) => server.replica.with_log(|log| log.applied.0),
             Backend::Lab(server) => server.with_machine(|_, (applied, _)| applied),
@@ -92,9 +92,9 @@ impl Engine {
     /// Whether the leader's disk has no space for the request. Deletions are accepted, because they free space.
     fn lacks_space(&self, request: &Request) -> bool {
         let needs_space = !matches!(request.call, KvCall::Get { .. } | KvCall::Delete { .. });
-        let low =
+        let is_space_low =
             if self.meter.is_leader.get() { self.wal.space().low } else { self.meter.leader_disk_full.get() };
-        needs_space && low
+        needs_space && is_space_low
     }
 
     /// Executes a store operation and records its metrics. Returns `None` if too many operations are in progress or the

@@ -49,6 +49,6 @@ pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {
 fn replace_oversized_append(machine: &Machine, request: &Request) -> Option<KvCall> {
     let KvCall::Append { key, value } = &request.call else { return None };
     let current = machine.keys().get(key)?;
-    let too_long = key.len() + current.len() + value.len() > MAX_OPERATION_BYTES;
-    too_long.then(|| KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() })
+    let is_oversized = key.len() + current.len() + value.len() > MAX_OPERATION_BYTES;
+    is_oversized.then(|| KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() })
 }

@@ -12,7 +12,9 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
 
     /// Returns the value that this server has applied.
     fn read<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>) -> Self {
-        stored(replica, Self::NAME).and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+        read_value(replica, Self::NAME)
+            .and_then(|json| serde_json::from_slice(&json).ok())
+            .unwrap_or_default()
     }
 
     /// Changes the value atomically. `change` is called again if another server was faster.
@@ -22,7 +24,7 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
         change: impl Fn(&mut Self) -> Result<T, E>,
     ) -> Result<T, E> {
         loop {
-            let from = stored(replica, Self::NAME);
+            let from = read_value(replica, Self::NAME);
             let mut value = Self::read(replica);
             let result = change(&mut value)?;
             let json = serde_json::to_vec(&value).expect("the keys of the maps are text");
@@ -39,6 +41,6 @@ pub(crate) trait Metadata: Default + PartialEq + Serialize + DeserializeOwned {
     }
 }
 
-fn stored<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>, name: &str) -> Option<Bytes> {
+fn read_value<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>, name: &str) -> Option<Bytes> {
     replica.with_log(|log| log.machine.as_mut().store.metadata(name).cloned())
 }

@@ -115,7 +115,7 @@ impl NodeMachine {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
         };
-        let traced = match entry.request() {
+        let traced_request = match entry.request() {
             Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
             _ => None,
         };
@@ -126,7 +126,7 @@ impl NodeMachine {
             // The judge does not model permissions. It can skip a denied request, which has no effect.
             let is_denied = self.store.store.auth().enabled
                 && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
-            let event = match (traced, &answer) {
+            let event = match (traced_request, &answer) {
                 (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
                     Event::Executed { index, operation, op, call, outcome: outcome.clone() }
                 }

@@ -67,7 +67,7 @@ impl Router {
             return Ok(from);
         }
         // Wait for the latest write in the cluster, not just those that this server knows about.
-        Ok(self.latest().await?.with_store(Store::revision) + 1)
+        Ok(self.caught_up_store().await?.with_store(Store::revision) + 1)
     }
 
     pub(crate) async fn events_as(

@@ -38,11 +38,11 @@ pub(crate) struct ClientIds {
     /// The position of the next ID in `clients`. Starts at a random value.
     next_client: Cell<u32>,
     /// The position of the next ID in `server`. Starts at a random value.
-    next_own: Cell<u32>,
+    next_id_position: Cell<u32>,
     /// This server's idle IDs, each with its last operation number.
-    free: RefCell<Vec<(u32, u64)>>,
+    idle_ids: RefCell<Vec<(u32, u64)>>,
     /// IDs returned by clients, each with its last operation number.
-    returned: RefCell<BTreeMap<u32, u64>>,
+    returned_ids: RefCell<BTreeMap<u32, u64>>,
 }
 
 impl ClientIds {
@@ -52,18 +52,18 @@ impl ClientIds {
             |ids: &RangeInclusive<u32>| Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32);
         ClientIds {
             next_client: random_position(&clients),
-            next_own: random_position(&server),
+            next_id_position: random_position(&server),
             clients,
             server,
-            free: RefCell::default(),
-            returned: RefCell::default(),
+            idle_ids: RefCell::default(),
+            returned_ids: RefCell::default(),
         }
     }
 
     /// Assigns an ID to a client, either recycled or new. After eight million assignments, IDs wrap around; an ID's
     /// previous owner is then told that the outcome of its operation is unknown.
     pub(crate) fn lease(&self) -> ClientIdLease {
-        let returned = self.returned.borrow_mut().pop_first();
+        let returned = self.returned_ids.borrow_mut().pop_first();
         let (client_id, last) = returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client), 0));
         // The clock may have been set back since then.
         ClientIdLease { client_id, last_op: initial_op_number().max(last) }
@@ -74,13 +74,13 @@ impl ClientIds {
     pub(crate) fn reclaim(&self, ClientIdLease { client_id, last_op }: ClientIdLease) {
         // A higher number would leave the next owner too few operation numbers.
         if self.clients.contains(&client_id) && last_op < u64::MAX / 2 {
-            self.returned.borrow_mut().insert(client_id, last_op);
+            self.returned_ids.borrow_mut().insert(client_id, last_op);
         }
     }
 
-    fn take_own_id(&self) -> (u32, u64) {
-        let free = self.free.borrow_mut().pop();
-        free.unwrap_or_else(|| (next_id(&self.server, &self.next_own), initial_op_number()))
+    fn take_local_id(&self) -> (u32, u64) {
+        let free = self.idle_ids.borrow_mut().pop();
+        free.unwrap_or_else(|| (next_id(&self.server, &self.next_id_position), initial_op_number()))
     }
 }
 
@@ -111,18 +111,18 @@ pub(crate) async fn operate(
         Backend::Lab(lab) => lab,
     };
     let is_write = !call.is_get();
-    let (client_id, last) = client_ids.take_own_id();
+    let (client_id, last) = client_ids.take_local_id();
     let op = Op { client_id, op_id: last + 1 };
     let request = Request { op, call };
     if let Err(error) = request.check_size() {
-        client_ids.free.borrow_mut().push((client_id, last));
+        client_ids.idle_ids.borrow_mut().push((client_id, last));
         return Err(NodeError::TooLarge(error.to_string()));
     }
     let executed = is_write.then(|| lab.executed(op));
-    let applied_before = engine.applied();
+    let applied_before = engine.applied_index();
     let result = Box::pin(request_with_retries(engine, host, &request)).await;
     if result != Err(NodeError::Unknown) {
-        client_ids.free.borrow_mut().push((client_id, op.op_id));
+        client_ids.idle_ids.borrow_mut().push((client_id, op.op_id));
     }
     let outcome = result?;
     if is_too_long(&request.call, &outcome) {
@@ -133,7 +133,7 @@ pub(crate) async fn operate(
             // This ensures that a subsequent read from this server sees the write. It usually takes only one round
             // trip.
             let _ = timeout(LOCAL_EXECUTION_TIMEOUT, executed).await;
-            engine.applied()
+            engine.applied_index()
         }
         // The leader had applied at least up to this index.
         None => applied_before,
@@ -159,7 +159,7 @@ async fn operate_store(
     if is_too_long(&request.call, &outcome) {
         return Err(NodeError::TooLarge(VALUE_TOO_LONG.to_owned()));
     }
-    Ok(OperationResult { outcome, index: engine.applied() })
+    Ok(OperationResult { outcome, index: engine.applied_index() })
 }
 
 /// Retries until the outcome is known or the timeout expires. All attempts have the same operation ID, so the operation
@@ -218,19 +218,19 @@ mod tests {
     fn a_server_that_lost_its_disk_does_not_reuse_operation_numbers() {
         let mut machine = Machine::default();
         let first_run = new_run();
-        let own_id = first_run.take_own_id();
+        let local_id = first_run.take_local_id();
         let first = first_run.lease();
-        assert_eq!(put(&mut machine, own_id.0, own_id.1, "1").as_deref(), Some("1"));
+        assert_eq!(put(&mut machine, local_id.0, local_id.1, "1").as_deref(), Some("1"));
         assert_eq!(put(&mut machine, first.client_id, first.last_op, "2").as_deref(), Some("2"));
         let second_run = new_run();
-        let own_id_again = second_run.take_own_id();
+        let reused_id = second_run.take_local_id();
         let second = second_run.lease();
         assert_eq!(
-            (own_id_again.0, second.client_id),
-            (own_id.0, first.client_id),
+            (reused_id.0, second.client_id),
+            (local_id.0, first.client_id),
             "the random position differs, so this test proves nothing"
         );
-        assert_eq!(put(&mut machine, own_id_again.0, own_id_again.1, "3").as_deref(), Some("3"));
+        assert_eq!(put(&mut machine, reused_id.0, reused_id.1, "3").as_deref(), Some("3"));
         assert_eq!(put(&mut machine, second.client_id, second.last_op, "4").as_deref(), Some("4"));
     }
 
@@ -241,20 +241,20 @@ mod tests {
         let first = ids.lease();
         assert_ne!(ids.lease().client_id, first.client_id);
         // The clock was ahead.
-        let ahead = first.last_op + (1 << 40);
-        assert_eq!(put(&mut machine, first.client_id, ahead, "1").as_deref(), Some("1"));
-        ids.reclaim(ClientIdLease { last_op: ahead + 1, ..first });
+        let future_op = first.last_op + (1 << 40);
+        assert_eq!(put(&mut machine, first.client_id, future_op, "1").as_deref(), Some("1"));
+        ids.reclaim(ClientIdLease { last_op: future_op + 1, ..first });
         let second = ids.lease();
         assert_eq!(second.client_id, first.client_id);
         assert_eq!(put(&mut machine, second.client_id, second.last_op, "2").as_deref(), Some("2"));
         // A late retry by the ID's previous owner.
-        assert_eq!(put(&mut machine, first.client_id, ahead, "1").as_deref(), Some("2"));
+        assert_eq!(put(&mut machine, first.client_id, future_op, "1").as_deref(), Some("2"));
         // Clients are never assigned another server's IDs, IDs for this server's own use, or IDs whose operation
         // numbers are exhausted.
-        let foreign = [ids.take_own_id().0, *client_ids(4)[0].start()]
+        let foreign_ids = [ids.take_local_id().0, *client_ids(4)[0].start()]
             .map(|client_id| ClientIdLease { client_id, last_op: 1 });
         let last = ClientIdLease { last_op: u64::MAX, ..second };
-        foreign.into_iter().chain([last]).for_each(|lease| ids.reclaim(lease));
-        assert!(ids.returned.borrow().is_empty());
+        foreign_ids.into_iter().chain([last]).for_each(|lease| ids.reclaim(lease));
+        assert!(ids.returned_ids.borrow().is_empty());
     }
 }

@@ -124,7 +124,7 @@ impl Router {
         let raft = engine.raft();
         let leader = raft.state().leader_id;
         let local_target =
-            |age_ms| ReadTarget::Local(ReadInfo { consistency, index: self.engine.applied(), age_ms });
+            |age_ms| ReadTarget::Local(ReadInfo { consistency, index: self.engine.applied_index(), age_ms });
         if consistency == Consistency::Stale {
             let age = match leader {
                 Some(leader) if leader == self.peers.me => Some(self.leader_staleness_ms()),

@@ -26,8 +26,8 @@ impl Timeline {
         if self.0.back().is_none_or(|(time, _)| now - *time >= max_age / STEPS_PER_AGE) {
             self.0.push_back((now, revision));
         }
-        let expired = self.0.iter().take_while(|(time, _)| now - *time >= max_age).count();
-        self.0.drain(..expired.checked_sub(1)?);
+        let expired_count = self.0.iter().take_while(|(time, _)| now - *time >= max_age).count();
+        self.0.drain(..expired_count.checked_sub(1)?);
         self.0.front().map(|(_, revision)| *revision)
     }
 }
@@ -40,11 +40,11 @@ impl Router {
             tokio::time::sleep(INTERVAL).await;
             let Ok(server) = self.store() else { continue };
             let due = server.with_store(|store| {
-                let by_age = settings
+                let age_cutoff = settings
                     .max_history_age
                     .and_then(|age| timeline.advance(self.host.now(), store.revision(), age));
-                let by_count = settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
-                by_age.max(by_count).filter(|revision| *revision > store.compacted())
+                let count_cutoff = settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
+                age_cutoff.max(count_cutoff).filter(|revision| *revision > store.compacted())
             });
             if let Some(revision) = due.filter(|_| server.replica.raft().state().role == Role::Leader) {
                 // If this fails, the next round tries again.

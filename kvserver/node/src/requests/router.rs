@@ -68,7 +68,7 @@ impl Router {
     }
 
     /// Returns the store once it has executed everything that was committed before this call.
-    pub(crate) async fn latest(&self) -> Result<&StoreServer, NodeError> {
+    pub(crate) async fn caught_up_store(&self) -> Result<&StoreServer, NodeError> {
         let store = self.store()?;
         store.replica.catch_up(self.deadline()).await.map(|()| store).map_err(|_| NodeError::NoLeader)
     }

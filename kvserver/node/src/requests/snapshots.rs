@@ -256,7 +256,7 @@ pub(crate) struct InterceptorState {
     peers: Rc<Peers>,
     next_snapshot: NextSnapshot,
     /// Whether a file is being fetched.
-    fetching: Cell<bool>,
+    is_fetching: Cell<bool>,
     host: Rc<dyn Host>,
 }
 
@@ -268,13 +268,13 @@ impl RaftInterceptor {
         next_snapshot: NextSnapshot,
     ) -> Self {
         let raft = engine.raft().service();
-        let fetching = Cell::new(false);
-        RaftInterceptor(Rc::new(InterceptorState { raft, engine, peers, next_snapshot, fetching, host }))
+        let is_fetching = Cell::new(false);
+        RaftInterceptor(Rc::new(InterceptorState { raft, engine, peers, next_snapshot, is_fetching, host }))
     }
 
     /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
     fn fetch(&self, leader: Server, data: &[u8]) {
-        if self.fetching.replace(true) {
+        if self.is_fetching.replace(true) {
             return;
         }
         let interceptor = self.clone();
@@ -283,7 +283,7 @@ impl RaftInterceptor {
             if let Err(error) = interceptor.fetch_now(leader, &data).await {
                 tracing::warn!("cannot fetch a snapshot from {leader} yet: {error}");
             }
-            interceptor.fetching.set(false);
+            interceptor.is_fetching.set(false);
         }));
     }
 

@@ -1,6 +1,6 @@
 //! Runs the versioned store on this server's Raft, including support for clients that do not use revisions.
 
-use crate::peers::connections::StoreEnds;
+use crate::peers::connections::StoreConnections;
 use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
 use crate::requests::node_machine::NodeMachine;
 use futures::future::{Either, select};
@@ -41,7 +41,7 @@ pub(crate) struct StoreServer {
     pub(crate) is_stopping: Rc<Cell<bool>>,
     me: Server,
     /// The key/value protocol connections to the other servers.
-    others: Rc<BTreeMap<Server, Remote>>,
+    peers: Rc<BTreeMap<Server, Remote>>,
 }
 
 /// Converts a replica error to the error that clients receive.
@@ -80,13 +80,13 @@ impl StoreServer {
     pub(crate) fn start(
         host: Rc<dyn Host>,
         me: Server,
-        ends: StoreEnds,
+        ends: StoreConnections,
         config: Config,
         store: Box<dyn Store>,
         machine: NodeMachine,
         wal: Wal,
     ) -> Result<StoreServer, StartError> {
-        let StoreEnds { raft, replicas, leases, kv } = ends;
+        let StoreConnections { raft, replicas, leases, kv } = ends;
         let start = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
         let replica = Replica::start(host.clone(), me, replicas, machine, start)?;
         if !raft::can_read() {
@@ -95,7 +95,7 @@ impl StoreServer {
         replica.set_space_check(move |command| !wal.space().low || Entry::decode(command).frees_space());
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
         let remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
-        let others = Rc::new(kv.into_iter().map(remote).collect());
+        let peers = Rc::new(kv.into_iter().map(remote).collect());
         let server = StoreServer {
             replica,
             leases,
@@ -103,7 +103,7 @@ impl StoreServer {
             waiting: Rc::default(),
             is_stopping: Rc::default(),
             me,
-            others,
+            peers,
         };
         host.spawn(Box::pin(server.clone().announce()));
         Ok(server)
@@ -115,8 +115,8 @@ impl StoreServer {
 
     /// Encodes a request. Earlier versions cannot decode its caller, but there are none once a user has been created.
     fn encode(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
-        let names_caller = *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
-        encode(&if names_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
+        let includes_caller = *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
+        encode(&if includes_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
     }
 
     fn reserve_slot(&self) -> Option<WaitingSlot> {
@@ -227,7 +227,7 @@ impl StoreServer {
                 Some(leader) => {
                     self.record(Event::GetFwd { op: request.op, to: leader });
                     let term = self.replica.raft().state().term;
-                    let forwarded = self.others[&leader].forward(&request, deadline);
+                    let forwarded = self.peers[&leader].forward(&request, deadline);
                     match select(pin!(forwarded), pin!(moved)).await {
                         Either::Left((Some(Response::Done(outcome)), _)) => return Response::Done(outcome),
                         // A forwarded get does not name its caller, so the leader has only confirmed its leadership.
@@ -346,7 +346,7 @@ impl StoreServer {
     async fn announce(self) {
         let members = self.replica.raft().members().all();
         let mut pending: Vec<&Remote> =
-            self.others.values().filter(|remote| members.contains(&remote.server())).collect();
+            self.peers.values().filter(|remote| members.contains(&remote.server())).collect();
         while !pending.is_empty() && self.replica.raft().state().leader_id.is_none() {
             for remote in std::mem::take(&mut pending) {
                 if !remote.announce(self.me, self.host.now() + ANNOUNCE_INTERVAL).await {

@@ -38,7 +38,7 @@ impl DataDir {
 
     /// Returns the names of the files; none if the directory does not exist.
     pub(crate) fn names(&self) -> io::Result<Vec<String>> {
-        Ok(if_found(self.folder.names())?.unwrap_or_default())
+        Ok(ignore_not_found(self.folder.names())?.unwrap_or_default())
     }
 
     pub(crate) fn exists(&self, name: &str) -> bool {
@@ -47,7 +47,7 @@ impl DataDir {
 
     /// Returns the text of a small file, or `None` if it does not exist.
     pub(crate) fn read(&self, name: &str) -> io::Result<Option<String>> {
-        let Some(file) = if_found(self.folder.open(name))? else { return Ok(None) };
+        let Some(file) = ignore_not_found(self.folder.open(name))? else { return Ok(None) };
         String::from_utf8(file.read_at(0, u64::MAX)?).map(Some).map_err(io::Error::other)
     }
 
@@ -58,7 +58,7 @@ impl DataDir {
 
     /// Deletes a file if it exists.
     pub(crate) fn remove(&self, name: &str) -> io::Result<()> {
-        if_found(self.folder.remove(name)).map(drop)
+        ignore_not_found(self.folder.remove(name)).map(drop)
     }
 
     pub(crate) fn bad_line(&self, name: &str, line: &str) -> io::Error {
@@ -69,7 +69,7 @@ impl DataDir {
 }
 
 /// Turns the error for a missing file into `None`.
-pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn ignore_not_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),

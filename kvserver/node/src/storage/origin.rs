@@ -15,7 +15,7 @@
 
 use crate::error::{StartError, failed_to};
 use crate::settings::Settings;
-use crate::storage::directory::{DataDir, if_found, replace};
+use crate::storage::directory::{DataDir, ignore_not_found, replace};
 use raft_wal::FileId;
 use std::io::{self};
 
@@ -85,7 +85,10 @@ impl Origin {
     fn is_copied(&self, dir: &DataDir) -> io::Result<bool> {
         for (name, recorded) in &self.files {
             // Old segments are deleted. On a file system without stable inodes, only the other servers can detect a copy.
-            if if_found(dir.folder.identity(name))?.flatten().is_some_and(|current| current != *recorded) {
+            if ignore_not_found(dir.folder.identity(name))?
+                .flatten()
+                .is_some_and(|current| current != *recorded)
+            {
                 return Ok(true);
             }
         }
@@ -149,7 +152,7 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
     }
     let files = std::mem::take(&mut origin.files);
     for (name, _) in files.into_iter().filter(|(name, _)| name != FILE) {
-        let current = if_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
+        let current = ignore_not_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
         origin.files.extend(current.flatten().map(|current| (name, current)));
     }
     origin.write(dir).map_err(failed_to("write to the data directory"))

@@ -38,22 +38,25 @@ pub(crate) fn migration_entry_index(log: &Log) -> Index {
     find_migration_entry(log.base().0 + 1, log.entries())
 }
 
-/// Applies the entries known to be committed, except the last `trailing`, so that slightly lagging followers can
+/// Applies the entries known to be committed, except the last `trailing_entries`, so that lagging followers can
 /// receive entries instead of a snapshot. Entries up to the migration entry are always applied, so that the migration
 /// is complete before the server participates. Returns the snapshot for Raft, if there is one, and its state machine.
 pub(crate) fn replay_committed(
     wal: Wal,
     mut saved: Saved,
-    trailing: u64,
+    trailing_entries: u64,
     meter: Rc<Meter>,
 ) -> io::Result<(NodeStore, Option<(Snap, DiskMachine)>)> {
     let base = saved.log.base().0;
     let committed = wal.committed_at_open().min(saved.log.last_index());
     let migration_index = migration_entry_index(&saved.log);
     // When a trace is being written, the judge needs to see every entry.
-    let min_index =
-        if migration_index <= committed && trailing < u64::MAX { migration_index.max(base) } else { base };
-    let upto = committed.saturating_sub(trailing).max(min_index);
+    let min_index = if migration_index <= committed && trailing_entries < u64::MAX {
+        migration_index.max(base)
+    } else {
+        base
+    };
+    let upto = committed.saturating_sub(trailing_entries).max(min_index);
     let machine = if upto > 0 { Some(rebuild_machine(&saved, upto, &wal.snapshots())?) } else { None };
     if upto > base {
         let term = saved.log.term_at(upto).unwrap_or(0);

@@ -42,11 +42,13 @@ fn a_directory_is_recovered_adopted_and_restored() {
     assert!(recover(&settings).is_err(), "the server is running");
     cluster.stop(1);
 
-    let copied = copy(&cluster, "copy");
-    let error =
-        ServerThread::start(copied.clone()).err().expect("the server refuses the directory").to_string();
+    let copy_settings = copy(&cluster, "copy");
+    let error = ServerThread::start(copy_settings.clone())
+        .err()
+        .expect("the server refuses the directory")
+        .to_string();
     assert!(error.contains("is a copy") && error.contains("kvserver adopt"), "{error}");
-    adopt(&copied).expect("the copy is complete");
+    adopt(&copy_settings).expect("the copy is complete");
     assert!(adopt(&settings).is_err_and(|error| error.to_string().contains("is not a copy")));
 
     let (term, last) = last_entry(&settings).expect("the server is stopped");
@@ -56,11 +58,11 @@ fn a_directory_is_recovered_adopted_and_restored() {
     fs::remove_dir_all(&settings.data).expect("the directory can be deleted");
     assert_eq!(restore(&settings, &*backup).expect("the data directory is empty"), 3);
     // Operators may have stored other files in the directory.
-    let unrelated = settings.data.join("restored-backup-of-monday");
-    fs::create_dir(&unrelated).expect("the directory can be created");
+    let unrelated_path = settings.data.join("restored-backup-of-monday");
+    fs::create_dir(&unrelated_path).expect("the directory can be created");
     cluster.start_node(1);
     cluster.wait_until_ready();
     let read = block_on(cluster.node(1).client().read(context(), "c".to_owned(), Consistency::Strong));
     assert_eq!(read.expect("the server is running").expect("it leads").value, "x");
-    assert!(unrelated.exists());
+    assert!(unrelated_path.exists());
 }

@@ -24,9 +24,9 @@ fn assert_values_written_as_json_can_be_read_over_grpc(address: SocketAddr) {
     });
     assert_eq!((read.count, &*read.kvs[0].value, read.kvs[0].version), (1, &b"b"[..], 1));
     // Enumerations may be written by name or by number.
-    let sorted =
+    let sorted_range =
         value!({"key": "AA==", "range_end": "AA==", "sortTarget": "VALUE", "sort_order": 2, "limit": "1"});
-    assert_eq!(json(address, "kv/range", &sorted).expect("the read succeeds")["kvs"][0]["key"], "YQ==");
+    assert_eq!(json(address, "kv/range", &sorted_range).expect("the read succeeds")["kvs"][0]["key"], "YQ==");
     for (request, error) in [
         (value!({"key": ""}), "etcdserver: key is not provided"),
         (

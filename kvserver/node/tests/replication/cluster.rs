@@ -109,7 +109,7 @@ impl Cluster {
         let last: Rc<dyn Fn() -> _> = Rc::new(move || recorder.last());
         let others: Vec<Server> = self.servers.iter().copied().filter(|other| *other != me).collect();
         let wire = |to: Server, service, describe| self.sim.wire(me.into(), to.into(), service, describe);
-        let raft_ends: Vec<_> = others
+        let raft_connections: Vec<_> = others
             .iter()
             .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, RAFT, raft::describe))))
             .collect();
@@ -117,13 +117,13 @@ impl Cluster {
             .iter()
             .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, SERVICE, |_, _| None))))
             .collect();
-        let store_ends = others
+        let store_connections = others
             .iter()
             .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, STORE, |_, _| None))))
             .collect();
         let config = Config { members: true, ..Config::new(self.servers.iter().copied(), Durability::Real) };
         let machine = RecordingStore { machine: StoreMachine::default(), executed: self.executed.clone() };
-        let start = |deliver| Raft::start(host.clone(), me, raft_ends, config, deliver);
+        let start = |deliver| Raft::start(host.clone(), me, raft_connections, config, deliver);
         let replica = self
             .sim
             .on_sync(me.into(), || Replica::start(host.clone(), me, ends, machine, start))
@@ -135,7 +135,7 @@ impl Cluster {
         self.sim.serve(me.into(), RAFT, Rc::new(raft));
         let service = ServiceHandler::new(me.into(), last.clone(), ReplicaRpc::serve(replica.clone()));
         self.sim.serve(me.into(), SERVICE, Rc::new(service));
-        let leases = Leases::start(host.clone(), me, replica.clone(), store_ends);
+        let leases = Leases::start(host.clone(), me, replica.clone(), store_connections);
         let service = ServiceHandler::new(me.into(), last, StoreRpc::serve(leases.clone()));
         self.sim.serve(me.into(), STORE, Rc::new(service));
         host.spawn(Box::pin(take_snapshots(host.clone(), replica.clone())));

@@ -52,8 +52,8 @@ async fn run_client(cluster: Cluster, id: u64, history: History) {
             (None, caught_up.map(|()| EntryResult::Store(running.with_store(|store| store.read(&read)))))
         };
         // A server that has crashed in the meantime returns no result.
-        let is_gone = cluster.server(server).is_none();
-        let result = if is_gone { Err(RequestError::Unknown) } else { result };
+        let is_down = cluster.server(server).is_none();
+        let result = if is_down { Err(RequestError::Unknown) } else { result };
         history.borrow_mut().push(ClientOperation { start, end: host.now(), command, result });
     }
 }

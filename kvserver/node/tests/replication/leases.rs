@@ -15,7 +15,7 @@ const CLIENTS: usize = 200;
 /// expire, if it was granted.
 async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
     let mut rng = fastrand::Rng::with_seed(cluster.sim.seed() * 100 + id as u64);
-    let mut promised_until = Duration::ZERO;
+    let mut valid_until = Duration::ZERO;
     let mut is_granted = false;
     let key: Bytes = (&format!("{id}")).into();
     for _ in 0..30 {
@@ -25,12 +25,12 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
         let start = cluster.sim.now();
         let end = cluster.sim.now() + ms(400);
         if is_granted {
-            let renewed = cluster.sim.on(server.into(), running.leases.renew(vec![id], end)).await;
-            match renewed.as_deref() {
-                Ok([TTL_SECONDS]) => promised_until = start + Duration::from_secs(1),
+            let renewal = cluster.sim.on(server.into(), running.leases.renew(vec![id], end)).await;
+            match renewal.as_deref() {
+                Ok([TTL_SECONDS]) => valid_until = start + Duration::from_secs(1),
                 Ok([0]) => {
-                    assert!(cluster.sim.now() >= promised_until, "lease {id} expired too early");
-                    return promised_until;
+                    assert!(cluster.sim.now() >= valid_until, "lease {id} expired too early");
+                    return valid_until;
                 }
                 _ => {}
             }
@@ -42,7 +42,7 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
             let granted = cluster.sim.on(server.into(), running.replica.execute(&grant, end)).await;
             is_granted = matches!(granted, Ok(EntryResult::Store(Ok(_))));
             if is_granted {
-                promised_until = start + Duration::from_secs(1);
+                valid_until = start + Duration::from_secs(1);
                 let _ = cluster.sim.on(server.into(), running.replica.execute(&put, end)).await;
             }
         }
@@ -53,12 +53,12 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
             events.iter().any(|event| matches!(event, Event::Delete(..)))
         });
         assert!(
-            !is_deleted || cluster.sim.now() >= promised_until,
+            !is_deleted || cluster.sim.now() >= valid_until,
             "seed {}: the key of lease {id} was deleted",
             cluster.sim.seed()
         );
     }
-    promised_until
+    valid_until
 }
 
 #[test]
@@ -66,9 +66,9 @@ fn a_lease_lasts_as_long_as_promised_and_then_expires() {
     for seed in 0..60 {
         simulate(seed, 3, async move |cluster| {
             let holders = (1..=5).map(|id| hold_lease(cluster.clone(), id));
-            let (promised_until, ()) = join(join_all(holders), inject_faults(cluster.clone())).await;
+            let (valid_until, ()) = join(join_all(holders), inject_faults(cluster.clone())).await;
             assert!(
-                promised_until.iter().any(|promised_until| *promised_until > ms(3_000)),
+                valid_until.iter().any(|valid_until| *valid_until > ms(3_000)),
                 "seed {seed}: no client could renew a lease"
             );
             cluster.sim.sleep(ms(5_000)).await;

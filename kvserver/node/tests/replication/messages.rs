@@ -37,7 +37,7 @@ async fn catch_up(cluster: &Cluster, server: Server) -> Result<(), RequestError>
     cluster.sim.on(server.into(), replica(cluster, server).catch_up(cluster.sim.now() + ms(100))).await
 }
 
-fn sent(cluster: &Cluster, server: Server, service: &'static str) -> u64 {
+fn sent_count(cluster: &Cluster, server: Server, service: &'static str) -> u64 {
     cluster.sim.sent_by(server.into(), service).rpcs
 }
 
@@ -48,18 +48,18 @@ fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
             let leader = servers[0];
             let follower = servers[1];
             replica(cluster, follower).set_version_check(move |server| is_old && server == leader);
-            let before = sent(cluster, leader, "raft");
+            let before = sent_count(cluster, leader, "raft");
             assert_eq!(join_all((0..50).map(|_| put(cluster, follower))).await, [Ok(()); 50]);
-            assert_eq!(sent(cluster, follower, SERVICE), expected);
+            assert_eq!(sent_count(cluster, follower, SERVICE), expected);
             // Each follower gets the entries, the commit index, and possibly a heartbeat.
-            assert!(is_old || sent(cluster, leader, "raft") - before <= 6);
+            assert!(is_old || sent_count(cluster, leader, "raft") - before <= 6);
         });
     }
 }
 
 /// Sends the leader 200 writes, ten per millisecond. Returns the longest response time, and how many entries the log had
 /// when the last write arrived.
-async fn put_steadily(cluster: &Cluster, leader: Server) -> (Duration, u64) {
+async fn put_at_fixed_rate(cluster: &Cluster, leader: Server) -> (Duration, u64) {
     let last_index = || replica(cluster, leader).raft().state().last_index;
     let before = last_index();
     let writes = (0..200).map(async |number| {
@@ -78,10 +78,10 @@ fn writes_that_arrive_during_a_commit_share_the_next_message() {
     for (seed, size) in [(1, 3), (2, 5)] {
         with_cluster(seed, size, async move |cluster, servers| {
             cluster.sim.links(&Link::reliable().with_fixed_delay(1));
-            let before = sent(cluster, servers[0], "raft");
-            let (longest, _) = put_steadily(cluster, servers[0]).await;
+            let before = sent_count(cluster, servers[0], "raft");
+            let (longest, _) = put_at_fixed_rate(cluster, servers[0]).await;
             // A commit takes 2.5 to 4 ms, so there are at most nine groups, the last commit index, and a heartbeat.
-            let messages = (sent(cluster, servers[0], "raft") - before) / u64::from(size - 1);
+            let messages = (sent_count(cluster, servers[0], "raft") - before) / u64::from(size - 1);
             assert!(messages <= 11, "{messages} messages");
             assert!(longest <= ms(10), "{longest:?}");
         });
@@ -97,7 +97,7 @@ fn replication_continues_after_a_reply_to_a_message_that_was_given_up() {
                 cluster.sim.sleep(ms(delay)).await;
                 replica(cluster, servers[0]).raft().joined(servers[1]);
             };
-            let ((longest, _), ()) = join(put_steadily(cluster, servers[0]), announce).await;
+            let ((longest, _), ()) = join(put_at_fixed_rate(cluster, servers[0]), announce).await;
             assert!(longest <= ms(20), "{longest:?}");
         });
     }
@@ -108,7 +108,7 @@ fn writes_do_not_wait_for_each_other_on_a_slow_network() {
     with_cluster(1, 3, async |cluster, servers| {
         cluster.sim.links(&Link::reliable().with_fixed_delay(20));
         assert_eq!(put(cluster, servers[0]).await, Ok(()));
-        assert_eq!(put_steadily(cluster, servers[0]).await.1, 199);
+        assert_eq!(put_at_fixed_rate(cluster, servers[0]).await.1, 199);
     });
 }
 
@@ -153,11 +153,11 @@ fn a_request_fails_at_its_deadline_and_is_refused_only_if_no_leader_took_it() {
 fn a_follower_confirms_its_own_reads_only_if_it_completes_a_quorum() {
     for (size, needs_heartbeats) in [(2, false), (3, false), (4, true), (5, true)] {
         with_cluster(1, size, async move |cluster, servers| {
-            let before = sent(cluster, servers[0], "raft");
+            let before = sent_count(cluster, servers[0], "raft");
             for _ in 0..100 {
                 assert_eq!(catch_up(cluster, servers[1]).await, Ok(()));
             }
-            let rounds = (sent(cluster, servers[0], "raft") - before) / u64::from(size - 1);
+            let rounds = (sent_count(cluster, servers[0], "raft") - before) / u64::from(size - 1);
             assert_eq!(rounds >= 100, needs_heartbeats, "{rounds} rounds with {size} servers");
         });
     }

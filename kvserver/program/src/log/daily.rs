@@ -19,7 +19,7 @@ use tracing_appender::rolling::{RollingFileAppender, Rotation};
 /// dropping it blocks until everything has been flushed.
 pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, WorkerGuard)> {
     let file = open_appender(&folder, days)?;
-    Ok(tracing_appender::non_blocking(DailyLog { folder, days, file, failed: false }))
+    Ok(tracing_appender::non_blocking(DailyLog { folder, days, file, error_reported: false }))
 }
 
 fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> {
@@ -34,7 +34,7 @@ struct DailyLog {
     days: usize,
     file: RollingFileAppender,
     /// Whether the current write error has been reported.
-    failed: bool,
+    error_reported: bool,
 }
 
 impl DailyLog {
@@ -50,7 +50,7 @@ impl Write for DailyLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let result = self.try_write(line);
         if let Err(error) = &result
-            && !self.failed
+            && !self.error_reported
         {
             let folder = self.folder.display();
             // This fails if standard error is closed.
@@ -60,7 +60,7 @@ impl Write for DailyLog {
                 "{priority}cannot write the log to {folder}: {error}. Logging continues on standard error"
             );
         }
-        self.failed = result.is_err();
+        self.error_reported = result.is_err();
         // Report success, because the caller cannot handle the error.
         Ok(line.len())
     }

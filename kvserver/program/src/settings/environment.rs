@@ -7,7 +7,7 @@
 //! - Kubernetes and Docker set similar-looking variables that hold service addresses. These are recognized by their
 //!   format, because some may be missing and a service may have the same name as a setting.
 
-use super::table::{SETTINGS, nearest, normalize};
+use super::table::{SETTINGS, closest_match, normalize};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -84,7 +84,7 @@ fn suggestion(name: &str) -> String {
     let matches_without_section = |known: &&String| {
         known.split_once('_').is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))
     };
-    let closest = nearest(&strip_prefix(name), known.iter().map(String::as_str));
+    let closest = closest_match(&strip_prefix(name), known.iter().map(String::as_str));
     match closest.or_else(|| known.iter().find(matches_without_section).map(String::as_str)) {
         Some(closest) => format!("did you mean {PREFIX}{closest}?"),
         None => "`kvserver run --help` lists all settings (--raft-heartbeat is KVSERVER_RAFT_HEARTBEAT)"

@@ -3,7 +3,7 @@
 //! Invariant: all errors are reported at once, each with its line number. An unknown name is an error, and the closest
 //! match is suggested.
 
-use super::table::{Kind, SETTINGS, Setting, nearest, normalize};
+use super::table::{Kind, SETTINGS, Setting, closest_match, normalize};
 use super::values;
 use super::yaml::{LineError, YamlNode, YamlValue, parse};
 
@@ -17,8 +17,8 @@ const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 pub(super) fn load(path: &std::path::Path) -> Result<Vec<(&'static Setting, usize, String)>, Vec<String>> {
     let text = tracecheck_schema::text::read(path)
         .map_err(|error| vec![format!("cannot read {}: {error}", path.display())])?;
-    let with_location = |(line, error)| format!("{}:{line}: {error}", path.display());
-    read(&text).map_err(|errors| errors.into_iter().map(with_location).collect())
+    let add_location = |(line, error)| format!("{}:{line}: {error}", path.display());
+    read(&text).map_err(|errors| errors.into_iter().map(add_location).collect())
 }
 
 /// Parses a settings file.
@@ -26,7 +26,7 @@ pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
     let mut reader = Reader::default();
     match parse(text).map_err(|error| vec![error])? {
         // An empty file is more likely to have lost its contents than to be meant as a single-server cluster.
-        YamlNode { line, value: YamlValue::Nothing } => {
+        YamlNode { line, value: YamlValue::Null } => {
             reader.errors.push((line.max(1), "the file contains no settings".to_owned()));
         }
         YamlNode { value: YamlValue::Map(sections), .. } => {
@@ -58,7 +58,7 @@ impl Reader {
             return self.report_unknown(line, name, "", sections().chain(["id"]));
         };
         match yaml.value {
-            YamlValue::Nothing => {}
+            YamlValue::Null => {}
             YamlValue::Map(settings) => {
                 let known =
                     || SETTINGS.iter().filter(|setting| setting.name.starts_with(&format!("{section}.")));
@@ -81,12 +81,12 @@ impl Reader {
         section: &str,
         known: impl Iterator<Item = &'a str> + Clone,
     ) {
-        let in_other_section = SETTINGS.iter().find(|setting| {
+        let misplaced_setting = SETTINGS.iter().find(|setting| {
             setting.name.split_once('.').is_some_and(|(other, short_name)| {
                 other != section && normalize(short_name) == normalize(name)
             })
         });
-        let advice = match (nearest(name, known.clone()), in_other_section) {
+        let advice = match (closest_match(name, known.clone()), misplaced_setting) {
             (Some(suggestion), _) => format!("did you mean {suggestion}?"),
             (None, Some(setting)) => format!("use {}", setting.name),
             (None, None) => {
@@ -104,7 +104,7 @@ impl Reader {
         let is_list = matches!(setting.kind, Kind::Nodes | Kind::Addresses | Kind::Hosts);
         let error_count = self.errors.len();
         let text = match yaml.value {
-            YamlValue::Nothing => String::new(),
+            YamlValue::Null => String::new(),
             YamlValue::Text(text) => text,
             YamlValue::List(list) if is_list => {
                 let servers: Vec<String> = list.into_iter().filter_map(|yaml| self.server(yaml)).collect();

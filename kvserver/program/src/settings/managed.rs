@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 pub(crate) const IDENTITY_FILE: &str = "identity.yaml";
 
 /// The settings that such a server derives itself.
-const DERIVED: [&str; 5] =
+const DERIVED_SETTINGS: [&str; 5] =
     ["cluster.nodes", "security.authority", "security.authority-key", "security.certificate", "security.key"];
 
 impl Settings {
@@ -33,9 +33,9 @@ impl Settings {
     /// Fills in what follows from the identity and from `cluster.address`.
     pub(super) fn complete(&mut self) -> Result<(), Vec<String>> {
         let folder = self.identity_folder();
-        let explicit = DERIVED.into_iter().find(|name| self.is_set(name));
+        let explicit_setting = DERIVED_SETTINGS.into_iter().find(|name| self.is_set(name));
         let path = folder.join(IDENTITY_FILE);
-        if explicit.is_none() && path.exists() {
+        if explicit_setting.is_none() && path.exists() {
             for (setting, line, text) in file::load(&path)? {
                 if !self.is_set(setting.name) {
                     self.values.insert(setting.name, (text, Origin::File(path.clone(), line)));
@@ -55,13 +55,13 @@ impl Settings {
             let id = self.text("id");
             let files =
                 ["ca.pem".to_owned(), "ca-key.pem".to_owned(), format!("{id}.pem"), format!("{id}-key.pem")];
-            for (name, file) in DERIVED[1..].iter().zip(files) {
+            for (name, file) in DERIVED_SETTINGS[1..].iter().zip(files) {
                 let text = folder.join(file).to_string_lossy().into_owned();
                 self.values.insert(name, (text, Origin::File(path.clone(), 1)));
             }
             self.has_identity = true;
         }
-        if let Some(reason) = self.conflict(explicit) {
+        if let Some(reason) = self.conflict(explicit_setting) {
             return Err(vec![reason]);
         }
         if !self.is_set("cluster.nodes")
@@ -74,8 +74,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Returns why the settings contradict each other. `explicit` is a derived setting that has been set.
-    fn conflict(&self, explicit: Option<&str>) -> Option<String> {
+    /// Returns why the settings contradict each other. `explicit_setting` is a derived setting that has been set.
+    fn conflict(&self, explicit_setting: Option<&str>) -> Option<String> {
         if self.is_set("cluster.address") && self.is_set("cluster.nodes") {
             return Some("cluster.address and cluster.nodes are both set. Remove one of them".to_owned());
         }
@@ -84,7 +84,7 @@ impl Settings {
         }
         let has_token = self.is_set("cluster.token");
         let has_join = self.is_set("cluster.join");
-        Some(match (explicit, self.text("cluster.token").parse::<JoinToken>()) {
+        Some(match (explicit_setting, self.text("cluster.token").parse::<JoinToken>()) {
             (Some(name), _) => format!(
                 "{}: {name} cannot be combined with security.auto or cluster.token. Remove it; cluster.address sets this \
                  server's address",

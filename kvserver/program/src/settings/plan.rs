@@ -59,7 +59,7 @@ impl Sockets {
 
     /// Checks that the addresses are allowed and distinct.
     fn check(&self, errors: &mut Vec<String>, warnings: &mut Vec<String>) {
-        let mut used_by: BTreeMap<&str, &str> = BTreeMap::new();
+        let mut address_owners: BTreeMap<&str, &str> = BTreeMap::new();
         for socket in self.all() {
             let name = socket.name;
             let address = &*socket.listen_address.address;
@@ -73,7 +73,7 @@ impl Sockets {
             }
             // Port 0 means any free port.
             if !address.ends_with(":0")
-                && let Some(other) = used_by.insert(address, name)
+                && let Some(other) = address_owners.insert(address, name)
             {
                 errors.push(format!(
                     "{other} and {name} have the same address, {address}. Use different ports"
@@ -98,10 +98,10 @@ impl Settings {
             (Some(http), Origin::Default | Origin::File(..)) => http.as_str(),
             _ => self.text("api.listen"),
         };
-        let unless_off = |address: &str| (address != "off").then(|| address.to_owned());
-        let http = unless_off(http);
-        let health = unless_off(self.text(HEALTH_LISTEN));
-        let etcd = unless_off(self.text(ETCD_LISTEN));
+        let optional_address = |address: &str| (address != "off").then(|| address.to_owned());
+        let http = optional_address(http);
+        let health = optional_address(self.text(HEALTH_LISTEN));
+        let etcd = optional_address(self.text(ETCD_LISTEN));
         let mut errors = Vec::new();
         let mut warnings = Vec::new();
 
@@ -109,7 +109,7 @@ impl Settings {
         server.listen = self.text_or("cluster.listen", &own_entry.address).to_owned();
         server.join = values::split_list(self.text("cluster.join"));
         server.replaces =
-            values::find_replaced(self.text("cluster.replace"), &nodes).unwrap_or_else(|error| {
+            values::find_replaced_server(self.text("cluster.replace"), &nodes).unwrap_or_else(|error| {
                 errors.push(format!("{}: {error}", self.origin("cluster.replace")));
                 None
             });
@@ -254,14 +254,14 @@ impl Settings {
     }
 
     /// Returns the socket for a setting.
-    fn socket(&self, name: &'static str, address: &str, encrypted: bool) -> Socket {
+    fn socket(&self, name: &'static str, address: &str, is_encrypted: bool) -> Socket {
         // The health socket provides no access to keys.
-        let unprotected = !encrypted && name != HEALTH_LISTEN;
-        let loopback_only = unprotected && !self.is_on("security.unprotected");
+        let is_unprotected = !is_encrypted && name != HEALTH_LISTEN;
+        let loopback_only = is_unprotected && !self.is_on("security.unprotected");
         Socket {
             name,
             listen_address: ListenAddress { address: address.to_owned(), loopback_only },
-            unprotected,
+            is_unprotected,
         }
     }
 }

@@ -112,7 +112,10 @@ pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool 
 ///
 /// # Errors
 /// Returns a message if the name is ambiguous.
-pub(crate) fn find_replaced(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Result<Option<Server>> {
+pub(crate) fn find_replaced_server(
+    name: &str,
+    nodes: &BTreeMap<Server, NodeEntry>,
+) -> Result<Option<Server>> {
     let server = find(name, nodes);
     let is_listed = server.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
     let is_unambiguous = !name.contains(['-', '_']);
@@ -211,7 +214,7 @@ mod tests {
     fn server_names_resolve_as_in_the_list() {
         let resolve = |list: &str, name: &str| {
             let nodes = parse_nodes(list).expect("a list");
-            find_replaced(name, &nodes).map(|server| server.map(|server| server.0)).map_err(drop)
+            find_replaced_server(name, &nodes).map(|server| server.map(|server| server.0)).map_err(drop)
         };
         let pods = "kv-0=a:1,kv-1=b:1,kv-2=c:1";
         assert_eq!(resolve(pods, "kv-1"), Ok(Some(2)));

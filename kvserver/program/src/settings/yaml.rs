@@ -12,7 +12,7 @@ pub(crate) struct YamlNode {
 
 #[derive(Debug)]
 pub(crate) enum YamlValue {
-    Nothing,
+    Null,
     Text(String),
     List(Vec<YamlNode>),
     /// The keys with their line numbers, in file order.
@@ -29,7 +29,7 @@ pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
         match reader.next()? {
             (Event::StreamStart | Event::DocumentStart(_) | Event::Nothing, _) => {}
             (Event::StreamEnd, span) => {
-                return Ok(YamlNode { line: span.start.line(), value: YamlValue::Nothing });
+                return Ok(YamlNode { line: span.start.line(), value: YamlValue::Null });
             }
             (event, span) => {
                 let node = reader.node(event, span)?;
@@ -54,14 +54,14 @@ impl<'a> Reader<'a> {
     fn next(&mut self) -> Result<(Event<'a>, Span), LineError> {
         match self.parser.next_event() {
             Some(Ok(event)) => Ok(event),
-            Some(Err(error)) => Err(self.explain(error.marker().line(), error.info())),
+            Some(Err(error)) => Err(self.explain_error(error.marker().line(), error.info())),
             None => Ok((Event::StreamEnd, Span::default())),
         }
     }
 
     /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because the parser reports
     /// only the resulting error.
-    fn explain(&self, line: usize, message: &str) -> LineError {
+    fn explain_error(&self, line: usize, message: &str) -> LineError {
         let begins_with_tab = |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);
         if let Some(tab) = lines().position(begins_with_tab) {
@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
         let line = span.start.line();
         let value = match start {
             Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(&*text, "" | "~" | "null") => {
-                YamlValue::Nothing
+                YamlValue::Null
             }
             Event::Scalar(text, ..) => YamlValue::Text(text.into_owned()),
             Event::SequenceStart(..) => {

@@ -91,7 +91,7 @@ const NATIVE: &[(Permission, &str)] = &[
 
 /// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
 fn send(address: SocketAddr, user: &str, request: &str, body: &str) -> String {
-    send_with(address, (!user.is_empty()).then(|| basic_login(user)).as_deref(), request, body)
+    send_with_login(address, (!user.is_empty()).then(|| basic_login(user)).as_deref(), request, body)
 }
 
 fn basic_login(user: &str) -> String {
@@ -109,7 +109,7 @@ fn open(address: SocketAddr, login: Option<&str>, request: &str, body: &str) -> 
     (response.status, reader)
 }
 
-fn send_with(address: SocketAddr, login: Option<&str>, request: &str, body: &str) -> String {
+fn send_with_login(address: SocketAddr, login: Option<&str>, request: &str, body: &str) -> String {
     let (status, mut reader) = open(address, login, request, body);
     let mut line = Vec::new();
     // A stream may end with an error.
@@ -244,7 +244,7 @@ impl GuardedServer {
     }
 }
 
-fn fill(text: &str, key: &str) -> String {
+fn fill_template(text: &str, key: &str) -> String {
     text.replace("KEY64", &STANDARD.encode(key)).replace("KEY", key)
 }
 
@@ -263,12 +263,12 @@ fn access_is_checked_on_every_interface() {
 fn every_request_needs_its_permission(server: &GuardedServer) {
     for (required, request, body) in HTTP {
         server.check(*required, request, |user, key| {
-            send(server.http, user, &fill(request, key), &fill(body, key))
+            send(server.http, user, &fill_template(request, key), &fill_template(body, key))
         });
     }
     for (required, path, body) in ETCD {
         server.check(*required, path, |user, key| {
-            send(server.etcd, user, &format!("POST /v3/{path}"), &fill(body, key))
+            send(server.etcd, user, &format!("POST /v3/{path}"), &fill_template(body, key))
         });
     }
     for (required, name) in NATIVE {
@@ -322,7 +322,7 @@ fn an_open_watch_ends_with_its_permission_or_its_password(server: &GuardedServer
         (password("new"), password("ann-secret")),
     ] {
         let login = basic_login("ann");
-        let create = fill(r#"{"create_request":{"key":"KEY64"}}"#, "web/a");
+        let create = fill_template(r#"{"create_request":{"key":"KEY64"}}"#, "web/a");
         let requests = [(server.http, "GET /watch?key=web/a", ""), (server.etcd, "POST /v3/watch", &create)];
         let watches = requests.map(|(address, request, body)| open(address, Some(&login), request, body).1);
         server.as_root(change.0, &change.1);
@@ -353,7 +353,12 @@ fn log_in(server: &GuardedServer, user: &str, password: &str) -> String {
 
 fn every_call_reports_an_invalid_token_as_etcd_does(server: &GuardedServer) {
     for (_, path, body) in ETCD.iter().filter(|(required, ..)| *required != Nothing) {
-        let response = send_with(server.etcd, Some("stale"), &format!("POST /v3/{path}"), &fill(body, "a"));
+        let response = send_with_login(
+            server.etcd,
+            Some("stale"),
+            &format!("POST /v3/{path}"),
+            &fill_template(body, "a"),
+        );
         let has_code = ["code\":16", "code = Unauthenticated"].iter().any(|code| response.contains(code));
         assert!(has_code && response.contains("etcdserver: invalid auth token"), "{path}: {response}");
     }

@@ -50,10 +50,10 @@ fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: 
     let message = dev.wait_for_line(&format!("s{leader} exited"));
     let options = message.split_once("kvserver run ").expect("the message contains a command").1;
     let arguments: Vec<&str> = std::iter::once("run").chain(options.split(' ')).collect();
-    let mut restarted = Program::start(kvserver(&arguments).current_dir(folder));
+    let mut restarted_dev = Program::start(kvserver(&arguments).current_dir(folder));
     let ready = || http_ok(ports[leader - 1], "GET", "/readyz", "");
     wait_for("the killed server is back", ready);
-    restarted.stop();
+    restarted_dev.stop();
 
     dev.signal(Signal::SIGINT);
     assert_eq!(dev.wait_for_exit().code(), Some(0), "{:?}", dev.output_lines());

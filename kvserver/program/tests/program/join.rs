@@ -84,9 +84,9 @@ impl Machine {
 
 #[test]
 fn a_token_admits_one_machine() {
-    let [first, second, third, latecomer, foreign] = [(); 5].map(|()| Machine::new());
-    let founder = first.start(&["--security-auto"]);
-    let _other = foreign.start(&["--security-auto"]);
+    let [first, second, third, late_machine, foreign_machine] = [(); 5].map(|()| Machine::new());
+    let first_server = first.start(&["--security-auto"]);
+    let _other = foreign_machine.start(&["--security-auto"]);
     let grant = AuthChange::GrantRole { user: "root".to_owned(), role: "root".to_owned() };
     let password = || Secret("secret".to_owned());
     let login = |password| Some(Credentials::Password("root".to_owned(), password));
@@ -111,15 +111,16 @@ fn a_token_admits_one_machine() {
     for (token, expected) in [
         (token.clone(), "already been used by s2"),
         (first.token(0), "has expired"),
-        (foreign.token(60), "from a different cluster"),
+        (foreign_machine.token(60), "from a different cluster"),
         (token[..100].to_owned(), "incomplete or mistyped"),
     ] {
-        let (code, _, error) = output(&mut latecomer.command(&[&second.join_option(), &token]));
+        let (code, _, error) = output(&mut late_machine.command(&[&second.join_option(), &token]));
         assert!(code == Some(2) && error.contains(expected) && !error.contains("kvjoin"), "{error}");
     }
     // Any server admits further ones, and a restart needs no token.
     let next_token = second.token(60);
-    let (code, _, error) = output(&mut latecomer.command(&[&second.join_option(), &next_token, "--id=s1"]));
+    let (code, _, error) =
+        output(&mut late_machine.command(&[&second.join_option(), &next_token, "--id=s1"]));
     assert!(code == Some(2) && error.contains("ID s1 has already been used"), "{error}");
     let mut command = third.command(&[&second.join_option(), "--id=s7"]);
     command.env("KVSERVER_CLUSTER_TOKEN", next_token.trim_start_matches("--cluster-token="));
@@ -127,7 +128,7 @@ fn a_token_admits_one_machine() {
     drop(second_server);
     let _restarted = (second.start(&[&first.join_option(), &token]), third.start(&[]));
     assert_eq!(third.request(async |node| node.transfer(context(), Some(Server(7))).await), Server(7));
-    assert!(!founder.output_lines().concat().contains("kvjoin"));
+    assert!(!first_server.output_lines().concat().contains("kvjoin"));
 }
 
 #[test]
@@ -148,7 +149,7 @@ fn contradictory_settings_are_refused_before_anything_is_stored() {
 fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
     let machines = [(); 3].map(|()| Machine::new());
     let [first, second, third] = &machines;
-    let founder = first.start(&["--security-auto"]);
+    let first_server = first.start(&["--security-auto"]);
     let mut others = [second, third].map(|machine| {
         let program = machine.start(&[&first.join_option(), &first.token(60)]);
         program.wait_for_line("joined the cluster as a voter");
@@ -182,9 +183,9 @@ fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
             let _stop_writing = SetOnDrop(&is_done);
             // The leader dies with the only copy of the new key, or just after it has handed it on.
             first.request(async |node| node.rotation(context(), RotationRequest::Start).await);
-            founder.signal(Signal::SIGKILL);
+            first_server.signal(Signal::SIGKILL);
             wait_for_step(RotationRequest::Start, Step::TrustsBoth);
-            let restarted = first.start(&[]);
+            let restarted_server = first.start(&[]);
             wait_for_step(RotationRequest::Start, Step::TrustsBoth);
             third.request(async |node| node.rotation(context(), RotationRequest::Finish).await);
             others[0].signal(Signal::SIGKILL);
@@ -192,15 +193,15 @@ fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
             others[0] = second.start(&[]);
             second.request(async |node| node.transfer(context(), Some(Server(2))).await);
             wait_for_step(RotationRequest::Finish, Step::Finished);
-            restarted
+            restarted_server
         });
         labrpc::real::run(write).expect("a runtime");
         rotation.join().expect("the rotation succeeds")
     });
     for machine in &machines {
-        let trusted = fs::read_to_string(machine.file("ca.pem")).expect("the file exists");
-        assert_eq!(trusted.matches("BEGIN").count(), 1);
-        fs::write(&old_files.authority, trusted).expect("the file is writable");
+        let trusted_cas = fs::read_to_string(machine.file("ca.pem")).expect("the file exists");
+        assert_eq!(trusted_cas.matches("BEGIN").count(), 1);
+        fs::write(&old_files.authority, trusted_cas).expect("the file is writable");
         let tls = Tls::open(old_files.clone()).ok();
         let options = Options { tls, ..Options::default() };
         let members =
@@ -209,9 +210,11 @@ fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
         assert!(error.to_string().contains("rejected the client certificate"), "{error}");
     }
     others[1].wait_for_line("refused a client: its certificate was not issued by a trusted CA");
-    let latecomer = Machine::new();
-    assert_eq!(output(&mut latecomer.command(&[&third.join_option(), &early_token])).0, Some(2));
-    latecomer.start(&[&third.join_option(), &third.token(60)]).wait_for_line("joined the cluster as a voter");
+    let late_machine = Machine::new();
+    assert_eq!(output(&mut late_machine.command(&[&third.join_option(), &early_token])).0, Some(2));
+    late_machine
+        .start(&[&third.join_option(), &third.token(60)])
+        .wait_for_line("joined the cluster as a voter");
 }
 
 /// Sets a flag, also during a panic.

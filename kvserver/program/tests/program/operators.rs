@@ -45,8 +45,8 @@ fn compose_settings_are_valid_with_and_without_certificates() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     create_certificates(folder.path(), &["s1", "s2", "s3"]);
     let replacements = [("/certificates", folder.path().to_str().expect("the path is valid UTF-8"))];
-    let plain = include_str!("../../deploy/compose.yaml");
-    let protected = include_str!("../../deploy/compose.tls.yaml");
+    let plain_config = include_str!("../../deploy/compose.yaml");
+    let tls_config = include_str!("../../deploy/compose.tls.yaml");
     for server in ["1", "2", "3"] {
         let server_environment = |text: &'static str| {
             let (shared, services) = text.split_once("\nservices:").expect("the file has services");
@@ -54,8 +54,9 @@ fn compose_settings_are_valid_with_and_without_certificates() {
             environment(shared).chain(environment(section.expect("the service exists")))
         };
         let expected = format!("\ns{server} listens on kv{server}:7001; HTTP: 0.0.0.0:8080");
-        assert!(check(server_environment(plain), &[]).contains(&expected));
-        let stdout = check(server_environment(plain).chain(server_environment(protected)), &replacements);
+        assert!(check(server_environment(plain_config), &[]).contains(&expected));
+        let stdout =
+            check(server_environment(plain_config).chain(server_environment(tls_config)), &replacements);
         assert!(stdout.contains(&expected) && !stdout.contains("anyone who can reach it"), "{stdout}");
     }
 }
@@ -65,11 +66,11 @@ fn pod_settings_are_valid_with_and_without_certificates() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     create_certificates(folder.path(), &["s1", "s2", "s3", "s4", "s5"]);
     let folder_path = folder.path().to_str().expect("the path is valid UTF-8");
-    let plain = include_str!("../../deploy/kubernetes.yaml").to_owned();
+    let plain_config = include_str!("../../deploy/kubernetes.yaml").to_owned();
     // The file itself recommends this.
-    let protected = plain.lines().filter(|line| !line.contains("UNPROTECTED")).collect::<Vec<_>>();
-    let protected = protected.join("\n").replace("#TLS ", "");
-    for (text, expects_warning) in [(plain, true), (protected, false)] {
+    let tls_config = plain_config.lines().filter(|line| !line.contains("UNPROTECTED")).collect::<Vec<_>>();
+    let tls_config = tls_config.join("\n").replace("#TLS ", "");
+    for (text, expects_warning) in [(plain_config, true), (tls_config, false)] {
         for (pod, server) in [("kv-0", "s1"), ("kv-1", "s2"), ("kv-2", "s3"), ("kv-3", "s4"), ("kv-4", "s5")]
         {
             let (_, section) = text.split_once(&format!("\n  {pod}.yaml: |\n")).expect("each pod has a file");

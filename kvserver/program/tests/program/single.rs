@@ -39,9 +39,9 @@ fn start(cluster: &Cluster) -> (Program, u16) {
 fn server_waits_for_an_unresolvable_host_name(cluster: &Cluster) {
     let health_address = cluster.http_address(1);
     let health = format!("--health-listen={health_address}");
-    let unresolvable = "s1=kv1.not-yet.invalid:7001";
+    let unresolvable_node = "s1=kv1.not-yet.invalid:7001";
     for options in [
-        ["--cluster-nodes", unresolvable, "--api-listen=127.0.0.1:0"],
+        ["--cluster-nodes", unresolvable_node, "--api-listen=127.0.0.1:0"],
         ["--cluster-nodes", "s1=127.0.0.1:0", "--api-listen=kv1.not-yet.invalid:8080"],
     ] {
         let mut server =
@@ -68,7 +68,7 @@ fn single_server_persists_its_data(cluster: &Cluster) {
 }
 
 fn journal_lines_start_with_their_priority(cluster: &Cluster) {
-    let stderr_of = |is_journal: bool, options: &[&str]| {
+    let capture_stderr = |is_journal: bool, options: &[&str]| {
         let path = cluster.folder().join("said");
         let file = File::create(&path).expect("the file is written");
         let data = file.metadata().expect("the file exists");
@@ -81,9 +81,12 @@ fn journal_lines_start_with_their_priority(cluster: &Cluster) {
     };
     let warning = ["--storage-fsync=false"];
     let invalid = ["--raft-heartbeat=1h"];
-    assert!(stderr_of(true, &warning).starts_with("<4>2"));
-    assert!(stderr_of(true, &invalid).starts_with("<3>error: "));
-    assert!(stderr_of(false, &warning).starts_with('2') && stderr_of(false, &invalid).starts_with("error: "));
+    assert!(capture_stderr(true, &warning).starts_with("<4>2"));
+    assert!(capture_stderr(true, &invalid).starts_with("<3>error: "));
+    assert!(
+        capture_stderr(false, &warning).starts_with('2')
+            && capture_stderr(false, &invalid).starts_with("error: ")
+    );
 }
 
 /// Returns what s1 has written to the log directory.
@@ -163,16 +166,16 @@ fn warns_if_http_is_unreachable_from_outside_a_container(cluster: &Cluster) {
 
 fn a_planned_stop_answers_every_http_write_that_takes_effect(cluster: &Cluster) {
     let (mut server, http_port) = start(cluster);
-    let acknowledged = AtomicUsize::new(0);
+    let ack_count = AtomicUsize::new(0);
     thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {
                 while let Some((200, _)) = http(http_port, "POST", "/kv/count", r#"{"append":"x"}"#) {
-                    acknowledged.fetch_add(1, Relaxed);
+                    ack_count.fetch_add(1, Relaxed);
                 }
             });
         }
-        wait_for("some writes are acknowledged", || (acknowledged.load(Relaxed) > 100).then_some(()));
+        wait_for("some writes are acknowledged", || (ack_count.load(Relaxed) > 100).then_some(()));
         server.signal(Signal::SIGTERM);
     });
     assert_eq!(server.wait_for_exit().code(), Some(0));
@@ -183,6 +186,6 @@ fn a_planned_stop_answers_every_http_write_that_takes_effect(cluster: &Cluster) 
     server.wait_for_line("Run `chmod 700 ");
     assert_eq!(
         http(http_port, "GET", "/kv/count?raw", "").map(|(_, value)| value.len()),
-        Some(acknowledged.into_inner())
+        Some(ack_count.into_inner())
     );
 }

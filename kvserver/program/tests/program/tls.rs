@@ -43,9 +43,9 @@ fn servers_require_a_client_certificate(cluster: &mut Cluster) {
     let server = cluster.start_program(1, &mut run);
     assert!(server.wait_for_line("s1 is listening on").contains(&format!("https://{http_address}")));
     wait_for("the server is ready", || output(&mut health).0.filter(|code| *code == 0));
-    let plain = http(http_address.port(), "GET", "/livez", "")
+    let plain_response = http(http_address.port(), "GET", "/livez", "")
         .expect("a server with TLS explains the error to plain HTTP clients");
-    assert!(plain.0 == 400 && plain.1.contains("https://"), "{plain:?}");
+    assert!(plain_response.0 == 400 && plain_response.1.contains("https://"), "{plain_response:?}");
 
     let file = |name: &str| cluster.folder().join(name);
     let files = Files { authority: file("ca.pem"), certificate: file("kv.pem"), key: file("kv-key.pem") };
@@ -99,17 +99,17 @@ fn systemd_unit_starts_a_server_with_its_certificate(cluster: &mut Cluster) {
         .replace("%i", "s1")
         .replace("%d", credentials.to_str().expect("the path is valid UTF-8"))
         .replace("/etc/kvserver", settings.to_str().expect("the path is valid UTF-8"));
-    let values_of =
+    let unit_values =
         |name: &'static str| unit.lines().filter_map(move |line| line.strip_prefix(name)?.strip_prefix('='));
-    for credential in values_of("LoadCredential") {
+    for credential in unit_values("LoadCredential") {
         let (id, path) = credential.split_once(':').expect("the credential has a name and a file");
         fs::copy(path, credentials.join(id)).expect("`kv tls init` has created the file");
     }
-    let start = values_of("ExecStart").next().expect("the unit has a command");
+    let start = unit_values("ExecStart").next().expect("the unit has a command");
     let options: Vec<&str> = start.split(' ').skip(1).collect();
     let mut command: Command = kvserver(&options);
     command
-        .envs(values_of("Environment").filter_map(|assignment| assignment.split_once('=')))
+        .envs(unit_values("Environment").filter_map(|assignment| assignment.split_once('=')))
         .current_dir(cluster.folder());
     let server = cluster.start_program(1, &mut command);
     assert!(server.wait_for_line("s1 is listening on").contains("HTTP: https://"));

@@ -40,9 +40,9 @@ impl Certificates {
 
     /// Returns a client with this holder's certificate, or without one.
     pub(crate) fn client(&self, name: Option<&str>) -> Tls {
-        let anonymous =
+        let anonymous_files =
             || Files { authority: self.0.path().join("ca.pem"), certificate: "".into(), key: "".into() };
-        Tls::open(name.map_or_else(anonymous, |name| self.files(name))).expect("the files match")
+        Tls::open(name.map_or_else(anonymous_files, |name| self.files(name))).expect("the files match")
     }
 
     /// Gives a server its certificate and the CA's key.

@@ -22,7 +22,7 @@ thread_local! {
 
 /// A disk as one incarnation of a node sees it. It stops with the node, and the node stops when its power fails.
 #[derive(Clone)]
-pub(crate) struct Mounted {
+pub(crate) struct MountedDisk {
     pub(crate) disk: TestDisk,
     pub(crate) node: Node,
     /// Set when the program exits, so that its destructors can still write.
@@ -30,11 +30,11 @@ pub(crate) struct Mounted {
 }
 
 struct File {
-    folder: Mounted,
+    folder: MountedDisk,
     blob: Box<dyn Blob>,
 }
 
-impl Mounted {
+impl MountedDisk {
     fn change<T>(&self, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         let sim = SIM.with_borrow(Option::clone);
         let sim = sim.filter(|sim| sim.is_up(self.node) || self.is_exiting.load(Ordering::Relaxed));
@@ -47,7 +47,7 @@ impl Mounted {
     }
 }
 
-impl Folder for Mounted {
+impl Folder for MountedDisk {
     fn names(&self) -> io::Result<Vec<String>> {
         self.disk.names()
     }
@@ -116,7 +116,7 @@ impl TestDisk {
     }
 
     /// Lets another program use all but so many bytes. `None` frees the space again.
-    pub(crate) fn leave_free(&self, bytes: Option<u64>) {
+    pub(crate) fn set_free_space(&self, bytes: Option<u64>) {
         self.state().capacity = u64::MAX;
         let used = u64::MAX - self.free_bytes().expect("memory does not fail");
         self.state().capacity = bytes.map_or(u64::MAX, |bytes| used + bytes);

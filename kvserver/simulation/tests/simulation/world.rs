@@ -2,7 +2,7 @@
 //!
 //! Machine N is the node sN of the trace. Its server usually has the ID sN too, and listens on `hostN`.
 
-use crate::disk::{Mounted, SIM, TestDisk};
+use crate::disk::{MountedDisk, SIM, TestDisk};
 use adversary::Dice;
 use kv_http::metrics::Metrics;
 use kv_node::{DataDir, Process, Settings, StartError};
@@ -52,11 +52,11 @@ pub(crate) fn simulate(
     size: u8,
     main: impl AsyncFnOnce(World) -> ScenarioResult + 'static,
 ) -> Run {
-    simulate_without(REPLAY_EXEMPTIONS, name, seed, size, main)
+    simulate_with_exemptions(REPLAY_EXEMPTIONS, name, seed, size, main)
 }
 
 /// Like [`simulate`], but the judge checks all rules except these.
-pub(crate) fn simulate_without(
+pub(crate) fn simulate_with_exemptions(
     exemptions: &'static [&'static str],
     name: &str,
     seed: u64,
@@ -181,8 +181,8 @@ impl World {
 
     /// Adds a line to the trace, on behalf of the node whose task is running.
     pub(crate) fn note(&self, line: String) -> Stamp {
-        let by = labrpc_sim::current_turn().map_or(Node::Run, |(node, _)| node);
-        self.sim.controller().record(Event::Printed { by, line }, None, None)
+        let current_node = labrpc_sim::current_turn().map_or(Node::Run, |(node, _)| node);
+        self.sim.controller().record(Event::Printed { by: current_node, line }, None, None)
     }
 }
 
@@ -259,7 +259,7 @@ impl Machine {
         }
         let host = self.sim.start(self.node());
         let is_exiting = Arc::<AtomicBool>::default();
-        let folder = Arc::new(Mounted { disk, node: self.node(), is_exiting: is_exiting.clone() });
+        let folder = Arc::new(MountedDisk { disk, node: self.node(), is_exiting: is_exiting.clone() });
         (host.clone(), DataDir::simulated(folder, host), is_exiting)
     }
 
@@ -271,8 +271,8 @@ impl Machine {
 
     fn boot(self: &Rc<Self>, mut process: Process) {
         let (host, dir, is_exiting) = self.power_on();
-        let unjudged = || Recorder::new(Rc::new(Discard), self.settings.borrow().me.into(), 1);
-        let recorder = if self.is_judged.get() { host.recorder().clone() } else { unjudged() };
+        let null_recorder = || Recorder::new(Rc::new(Discard), self.settings.borrow().me.into(), 1);
+        let recorder = if self.is_judged.get() { host.recorder().clone() } else { null_recorder() };
         let machine = self.clone();
         host.spawn(Box::pin(async move {
             let result = machine.serve(&mut process, &dir, recorder).await;
@@ -313,7 +313,7 @@ impl Machine {
         }
         self.phase.replace(Phase::Listening);
         let exit = tokio::select! {
-            exit = server.interrupted() => exit,
+            exit = server.wait_for_exit() => exit,
             () = stop.notified() => server.drain().await,
         };
         process.stop(server, exit).await

@@ -51,14 +51,14 @@ impl Operations {
         }
     }
 
-    /// Returns the next operation. Most operations write `unique`.
-    pub(crate) fn next(&self, dice: &Dice, unique: String) -> KvCall {
+    /// Returns the next operation. Most operations write `unique_value`.
+    pub(crate) fn next(&self, dice: &Dice, unique_value: String) -> KvCall {
         let key = dice.pick(&self.keys);
         let kind = dice.pick(&self.kinds);
-        let value = if dice.percent(8) { dice.pick(&["", "ü\"\n"]).to_owned() } else { unique };
+        let value = if dice.percent(8) { dice.pick(&["", "ü\"\n"]).to_owned() } else { unique_value };
         let from = dice.pick(&self.values.borrow());
         if matches!(kind, Kind::Put | Kind::Swap) {
-            self.remember(&value);
+            self.record_value(&value);
         }
         match kind {
             Kind::Get => KvCall::Get { key },
@@ -71,11 +71,11 @@ impl Operations {
 
     pub(crate) fn observe(&self, outcome: &KvOutcome) {
         if let KvOutcome::Value { value } = outcome {
-            self.remember(value);
+            self.record_value(value);
         }
     }
 
-    fn remember(&self, value: &str) {
+    fn record_value(&self, value: &str) {
         let mut values = self.values.borrow_mut();
         values.insert(1, value.to_owned());
         values.truncate(3);
@@ -128,14 +128,14 @@ impl Clients {
     }
 
     /// Starts a few clients, which run until the workload is finished.
-    pub(super) fn start(&self, servers: &[Server], may_give_up: bool) -> Workload {
+    pub(super) fn start(&self, servers: &[Server], may_time_out: bool) -> Workload {
         let dice = &self.dice;
         let workload = Workload::empty(&self.sim, &self.unanswered);
         let keys = dice.sample(&["a", "b", "", "a key/ü"].map(str::to_owned), 1..=2);
         let operations = Rc::new(Operations::draw(dice, keys));
         for _ in 0..dice.draw(3..=5) {
-            let is_impatient = may_give_up && !self.never_time_out && dice.percent(50);
-            let timeout = if is_impatient {
+            let has_short_timeout = may_time_out && !self.never_time_out && dice.percent(50);
+            let timeout = if has_short_timeout {
                 Duration::from_millis(dice.pick(&[200, 1_000, 3_100]))
             } else {
                 LONG_TIMEOUT

@@ -32,7 +32,7 @@ struct Attack {
     conduct: Rc<RefCell<Conduct>>,
     limits: Limits,
     /// Whether the network may repeat a request.
-    repeats: bool,
+    allows_duplicates: bool,
 }
 
 pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
@@ -65,24 +65,27 @@ pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
             milestones.extend([Action::SnapshotTaken, Action::SnapshotWrite, Action::SnapshotInstalled]);
         }
         let restarter = cluster.clone();
-        let repeats = seed.is_multiple_of(2);
+        let allows_duplicates = seed.is_multiple_of(2);
         let restart = Some(Box::new(move |server| restarter.start_server(server)) as _);
         let election = Some(Action::CoordElected);
-        let target = Target { groups: vec![cluster.all()], milestones, election, restart, repeats };
+        let target =
+            Target { groups: vec![cluster.all()], milestones, election, restart, repeats: allows_duplicates };
         let adversary = Adversary::new(&cluster.sim, target);
         let conduct = Conduct::new(kv::Limits { waiting: limits.waiting, no_quorum: limits.no_quorum });
         let conduct = Rc::new(RefCell::new(conduct));
         let monitor = conduct.clone();
         adversary.monitor(Box::new(move |record| monitor.borrow_mut().observe(record)));
         let unanswered = &cluster.counts.unanswered;
-        let clients = Clients::new(&cluster.sim, &adversary, dice, unanswered, repeats, &cluster.clients);
-        let attack = Attack { cluster, adversary: adversary.clone(), clients, conduct, limits, repeats };
-        adversary.supervise(Box::pin(attack.play())).await
+        let clients =
+            Clients::new(&cluster.sim, &adversary, dice, unanswered, allows_duplicates, &cluster.clients);
+        let attack =
+            Attack { cluster, adversary: adversary.clone(), clients, conduct, limits, allows_duplicates };
+        adversary.supervise(Box::pin(attack.run())).await
     })
 }
 
 impl Attack {
-    async fn play(self) -> ScenarioResult {
+    async fn run(self) -> ScenarioResult {
         self.cluster.await_ready().await?;
         for _ in 0..if self.limits.log_bytes.is_some() { 4 } else { 8 } {
             let workload = self.clients.start(&self.cluster.all(), true);
@@ -208,7 +211,7 @@ impl Attack {
     async fn send_single_requests(&self, ms: u64) {
         let dice = &self.clients.dice;
         for _ in 0..ms / 250 {
-            if !self.repeats {
+            if !self.allows_duplicates {
                 let value = format!("{:.3} ", self.cluster.sim.now().as_secs_f64());
                 self.send_once(dice.pick(&self.cluster.all()), KvCall::Put { key: value.clone(), value });
             }
@@ -300,10 +303,10 @@ impl Attack {
         let available_before = cluster.counts.available.borrow().len();
         let outage = async {
             self.adversary.check_steady_state(48_000, "no server had a quorum").await?;
-            let unavailable = self.conduct.borrow().unavailable.iter().len();
+            let unavailable_count = self.conduct.borrow().unavailable.iter().len();
             let marked_available = cluster.counts.available.borrow()[available_before..].to_vec();
             self.adversary.heal();
-            if unavailable > 0 && marked_available.is_empty() {
+            if unavailable_count > 0 && marked_available.is_empty() {
                 return Ok(());
             }
             let recorded = if marked_available.is_empty() {

@@ -1,7 +1,7 @@
 //! Lab 1: requests that are refused, or retried after other clients have written.
 
-use crate::check::{check_value, ok, unmet_design};
-use crate::harness::simulate_lone;
+use crate::check::{check_value, design_violation, ok};
+use crate::harness::simulate_single_server;
 use crate::lone::SERVER;
 use crate::setup::Setup;
 use futures::future::join;
@@ -11,9 +11,9 @@ use scenario::Run;
 use std::time::Duration;
 
 pub(super) fn retry_after_other_write(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_09_retry_after_other_write", 1), async |lone| {
-        let mut client = lone.client(Patience::default());
-        let mut other = lone.client(Patience::default());
+    simulate_single_server(seed, Setup::new("lab1_09_retry_after_other_write", 1), async |world| {
+        let mut client = world.client(Patience::default());
+        let mut other = world.client(Patience::default());
         ok("put a 1", client.put("a", "1").await)?;
         let node = client.host.recorder().node();
         let key = || "a".to_owned();
@@ -25,14 +25,14 @@ pub(super) fn retry_after_other_write(seed: u64) -> Run {
             (KvCall::Delete { key: key() }, "4"),
             (KvCall::Put { key: key(), value: text("5") }, "6"),
         ] {
-            lone.sim.link(SERVER.into(), node, |link| link.lose_replies = 1_000);
+            world.sim.link(SERVER.into(), node, |link| link.lose_replies = 1_000);
             let description = call.to_string();
             let write = format!("put a {value}");
             let other_write = async {
-                lone.sleep_ms(100).await;
+                world.sleep_ms(100).await;
                 let result = other.put("a", value).await;
-                lone.sleep_ms(500).await;
-                lone.sim.link(SERVER.into(), node, |link| link.lose_replies = 0);
+                world.sleep_ms(500).await;
+                world.sim.link(SERVER.into(), node, |link| link.lose_replies = 0);
                 result
             };
             let (retry_result, result) = join(client.operate(call), other_write).await;
@@ -54,19 +54,19 @@ const MAX_REQUESTS: u64 = 1_000;
 const PUTS: usize = 10;
 
 pub(super) fn refused(seed: u64) -> Run {
-    simulate_lone(seed, Setup::new("lab1_10_server_refuses", 1), async |lone| {
+    simulate_single_server(seed, Setup::new("lab1_10_server_refuses", 1), async |world| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
-        let mut client = lone.client(patience);
+        let mut client = world.client(patience);
         ok("get a", client.get("a").await)?;
-        lone.refuse_all();
+        world.refuse_all();
         let node = client.host.recorder().node();
         let mut last_result = String::new();
         for _ in 0..PUTS {
-            let before = lone.sim.sent_by(node, SERVICE).rpcs;
+            let before = world.sim.sent_by(node, SERVICE).rpcs;
             let result = client.put("a", "1").await;
-            let requests = lone.sim.sent_by(node, SERVICE).rpcs - before;
+            let requests = world.sim.sent_by(node, SERVICE).rpcs - before;
             if requests > MAX_REQUESTS {
-                return Err(unmet_design(
+                return Err(design_violation(
                     format!(
                         "A server immediately refused every attempt at a put, and its client sent {requests} requests \
                          within 5 s."
@@ -81,7 +81,7 @@ pub(super) fn refused(seed: u64) -> Run {
             }
             last_result = result.map_or_else(|error| error.to_string(), |()| "success".to_owned());
         }
-        Err(unmet_design(
+        Err(design_violation(
             format!(
                 "The server refused every attempt at {PUTS} consecutive puts without executing them, but the result \
                  of each put was: {last_result}."

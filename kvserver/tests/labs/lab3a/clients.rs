@@ -1,6 +1,6 @@
 //! Lab 3A: which servers clients choose, and how many messages clients and servers send.
 
-use crate::check::{ok, unmet_design};
+use crate::check::{design_violation, ok};
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -43,10 +43,10 @@ pub(super) fn no_flood(seed: u64) -> Run {
         let put = async { (client.put("a", "1").await, (cluster.sim.now() - start).as_millis()) };
         let ((result, elapsed_ms), calls) = join(put, heal).await;
         if let Err(error) = result {
-            return Err(unmet_design(
+            return Err(design_violation(
                 format!(
-                    "No server had a quorum for 10 s, and a client gave up on its put after {elapsed_ms} ms, having been refused by {} of \
-                     the 3 servers: {error}.",
+                    "No server had a quorum for 10 s, and a client gave up on its put after {elapsed_ms} ms, having \
+                     been refused by {} of the 3 servers: {error}.",
                     BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len()
                 ),
                 "It should keep retrying until its 60 s timeout expires, because the servers regain a quorum after \
@@ -111,33 +111,33 @@ pub(super) fn unavailable_server_skipped(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_24_unavailable_server_skipped", 5), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
-        let isolated = cluster.others(&[coordinator])[0];
-        let mut client = cluster.client(isolated);
+        let isolated_server = cluster.others(&[coordinator])[0];
+        let mut client = cluster.client(isolated_server);
         let node = client.host.recorder().node();
-        cluster.isolate(isolated);
+        cluster.isolate(isolated_server);
         ok("put a 1", client.put("a", "1").await)?;
         // Disconnect the client from the server that last responded to it, five times over.
         for _ in 0..5 {
-            let knows_isolated = cluster.counts.unavailable.borrow().contains(&isolated);
-            let silent = cluster.counts.last_target.get().unwrap_or(coordinator);
-            cluster.sim.link(node, silent.into(), |link| link.cut = true);
+            let is_marked_unavailable = cluster.counts.unavailable.borrow().contains(&isolated_server);
+            let silent_server = cluster.counts.last_target.get().unwrap_or(coordinator);
+            cluster.sim.link(node, silent_server.into(), |link| link.cut = true);
             let before = cluster.sim.now();
             ok("get a", client.get("a").await)?;
             let elapsed_ms = (cluster.sim.now() - before).as_millis();
-            cluster.sim.link(node, silent.into(), |link| link.cut = false);
+            cluster.sim.link(node, silent_server.into(), |link| link.cut = false);
             // If the client has marked the disconnected server as unavailable, this gives it time to notice that it is
             // back.
             cluster.sleep_ms(2_000).await;
-            if knows_isolated && elapsed_ms > MAX_GET_MS {
+            if is_marked_unavailable && elapsed_ms > MAX_GET_MS {
                 return Err(unmet(
                     "the course's design, ServerFail",
                     format!(
-                        "A client knew that {isolated} was cut off and could not reach {silent}. Its get took \
-                         {elapsed_ms} ms."
+                        "A client knew that {isolated_server} was cut off and could not reach {silent_server}. Its get \
+                         took {elapsed_ms} ms."
                     ),
                     "Three other servers respond immediately. The client should switch to one of them and stick \
                      with it.",
-                    cluster.witnesses(&[isolated]),
+                    cluster.witnesses(&[isolated_server]),
                 ));
             }
         }
@@ -298,24 +298,24 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
     let mut client = cluster.client(cluster.await_coordinator(&servers).await?);
     for (round, outage_ms) in OUTAGES_MS.into_iter().enumerate() {
         ok("put a 6", client.put("a", "6").await)?;
-        let isolated = cluster.counts.last_target.get().unwrap_or(servers[0]);
+        let isolated_server = cluster.counts.last_target.get().unwrap_or(servers[0]);
         cluster.counts.unavailable.take();
         cluster.counts.available.take();
-        cluster.isolate(isolated);
+        cluster.isolate(isolated_server);
         ok("put a 7", client.put("a", "7").await)?;
         cluster.sleep_ms(outage_ms).await;
         cluster.sim.heal_all(&servers);
         // A client may poll less often as an outage goes on.
         let limit_ms = 4_000 + outage_ms;
         let mut waited_ms = 0;
-        while cluster.counts.unavailable.borrow().contains(&isolated)
-            && !cluster.counts.available.borrow().contains(&isolated)
+        while cluster.counts.unavailable.borrow().contains(&isolated_server)
+            && !cluster.counts.available.borrow().contains(&isolated_server)
         {
             if waited_ms >= limit_ms {
                 return Err(unmet(
                     "the course's design, ServerRejoin",
                     format!(
-                        "{isolated} was reconnected {} s ago, but its client has not recorded it as available. {}",
+                        "{isolated_server} was reconnected {} s ago, but its client has not recorded it as available. {}",
                         limit_ms / 1_000,
                         match outage_ms {
                             0 => format!("This was the client's outage number {}.", round + 1),
@@ -326,14 +326,14 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
                         }
                     ),
                     "A client should keep polling an unavailable server, however long and however often it is gone.",
-                    cluster.witnesses(&[isolated]),
+                    cluster.witnesses(&[isolated_server]),
                 ));
             }
             cluster.sleep_ms(100).await;
             waited_ms += 100;
         }
         if round == 0 {
-            check_server_is_used_again(cluster, &mut client, isolated).await?;
+            check_server_is_used_again(cluster, &mut client, isolated_server).await?;
         }
     }
     client.stop();
@@ -347,14 +347,14 @@ async fn check_server_is_used_again(
     server: Server,
 ) -> ScenarioResult {
     let node = client.host.recorder().node();
-    let set_cut = |is_cut| {
+    let set_disconnected = |is_disconnected| {
         for other in cluster.others(&[server]) {
-            cluster.sim.link(node, other.into(), |link| link.cut = is_cut);
+            cluster.sim.link(node, other.into(), |link| link.cut = is_disconnected);
         }
     };
-    set_cut(true);
+    set_disconnected(true);
     let result = client.put("a", "8").await;
-    set_cut(false);
+    set_disconnected(false);
     result.map_err(|error| {
         unmet(
             "the course's design, ServerRejoin",

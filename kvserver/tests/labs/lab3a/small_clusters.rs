@@ -15,7 +15,7 @@ use scenario::{Run, ScenarioResult, unmet};
 use std::pin::pin;
 
 /// The time limit for an operation that involves no other server. It should take a few milliseconds.
-const MAX_ALONE_MS: u128 = 500;
+const MAX_LOCAL_OPERATION_MS: u128 = 500;
 /// The maximum number of announcements by a server that waits for two others for 5 s: one to each every 5 ms.
 const MAX_ANNOUNCEMENTS_WHILE_WAITING: u64 = 2_000;
 /// The maximum number of announcements per second from a server that knows of a coordinator. A few may still be in
@@ -34,7 +34,7 @@ pub(super) fn single_server(seed: u64) -> Run {
             ok("append a", client.append("a", &n.to_string()).await)?;
             ok("get a", client.get("a").await)?;
             let elapsed_ms = (cluster.sim.now() - before).as_millis();
-            if elapsed_ms > MAX_ALONE_MS {
+            if elapsed_ms > MAX_LOCAL_OPERATION_MS {
                 return Err(unmet(
                     "§5.3",
                     format!("A single-server cluster took {elapsed_ms} ms to complete an append and a get."),
@@ -157,10 +157,10 @@ pub(super) fn two_servers(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_32_two_servers", 2), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
-        for unreachable in &servers {
-            let mut client = cluster.client(*unreachable);
+        for unreachable_server in &servers {
+            let mut client = cluster.client(*unreachable_server);
             let node = client.host.recorder().node();
-            cluster.sim.link(node, (*unreachable).into(), |link| link.cut = true);
+            cluster.sim.link(node, (*unreachable_server).into(), |link| link.cut = true);
             // The servers can reach each other, but the client can reach only one of them.
             ok("put a 1", client.put("a", "1").await)?;
             client.stop();

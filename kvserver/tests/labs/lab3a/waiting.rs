@@ -20,60 +20,60 @@ pub(super) fn unavailable(seed: u64) -> Run {
         let mut client = cluster.client(cluster.others(&[coordinator])[0]);
         ok("put a 1", client.put("a", "1").await)?;
         // Cut off the server that the client used last.
-        let isolated = cluster.counts.last_target.get().unwrap_or(coordinator);
-        cluster.isolate(isolated);
+        let isolated_server = cluster.counts.last_target.get().unwrap_or(coordinator);
+        cluster.isolate(isolated_server);
         let before = cluster.sim.now();
         // A second client also finds the server unavailable, and stops before it is back. That client must not record
         // anything afterwards.
-        let mut second_client = cluster.client(isolated);
+        let mut second_client = cluster.client(isolated_server);
         let (result, second_result) = join(client.put("a", "2"), second_client.put("b", "1")).await;
         let elapsed_ms = (cluster.sim.now() - before).as_millis();
         ok("put a 2", result)?;
         ok("put b 1", second_result)?;
         second_client.stop();
-        if !cluster.counts.unavailable.borrow().contains(&isolated) || elapsed_ms > 4_500 {
+        if !cluster.counts.unavailable.borrow().contains(&isolated_server) || elapsed_ms > 4_500 {
             return Err(unmet(
                 "the course's design, ServerFail",
                 format!(
-                    "{isolated} was cut off from the other servers. Its client's put succeeded after {elapsed_ms} \
-                     ms, but the client did not record {isolated} as unavailable."
+                    "{isolated_server} was cut off from the other servers. Its client's put succeeded after \
+                     {elapsed_ms} ms, but the client did not record {isolated_server} as unavailable."
                 ),
                 format!(
-                    "{isolated} should report within 4 s that there is no quorum; the client should then record \
+                    "{isolated_server} should report within 4 s that there is no quorum; the client should then record \
                      Unavailable and use another server."
                 ),
-                cluster.witnesses(&[isolated]),
+                cluster.witnesses(&[isolated_server]),
             ));
         }
         check_value("get a", &ok("get a", client.get("a").await)?, "2")?;
         cluster.sleep_ms(1_000).await;
-        if cluster.counts.available.borrow().contains(&isolated) {
+        if cluster.counts.available.borrow().contains(&isolated_server) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
-                format!("{isolated} is still cut off, but its client recorded it as available again."),
+                format!("{isolated_server} is still cut off, but its client recorded it as available again."),
                 "A server is available when its status shows that it has joined and knows of a coordinator.",
-                cluster.witnesses(&[isolated]),
+                cluster.witnesses(&[isolated_server]),
             ));
         }
         cluster.sim.heal_all(&servers);
         cluster.sleep_ms(4_000).await;
         ok("put a 3", client.put("a", "3").await)?;
-        if !cluster.counts.available.borrow().contains(&isolated) {
+        if !cluster.counts.available.borrow().contains(&isolated_server) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
                 format!(
-                    "{isolated} was reconnected 4 s ago, but its client has not recorded it as available."
+                    "{isolated_server} was reconnected 4 s ago, but its client has not recorded it as available."
                 ),
                 "A client should periodically check whether an unavailable server is back, and record Available \
                  when it is.",
-                cluster.witnesses(&[isolated]),
+                cluster.witnesses(&[isolated_server]),
             ));
         }
         client.stop();
         // A crashed server does not respond at all. Its client must switch to another server in this case too.
-        let mut client = cluster.client(isolated);
+        let mut client = cluster.client(isolated_server);
         ok("put a 4", client.put("a", "4").await)?;
-        cluster.crash(cluster.counts.last_target.get().unwrap_or(isolated));
+        cluster.crash(cluster.counts.last_target.get().unwrap_or(isolated_server));
         ok("put a 5", client.put("a", "5").await)?;
         check_value("get a", &ok("get a", client.get("a").await)?, "5")?;
         client.stop();
@@ -171,9 +171,9 @@ pub(super) fn no_quorum(seed: u64) -> Run {
         }
         // This put stays in the log and may still be committed, so its outcome is unknown.
         let patience = Patience { operation: Duration::from_millis(3_030), ..Patience::default() };
-        let mut impatient = cluster.client_with(coordinator, patience);
-        let _ = impatient.put("short", "1").await;
-        impatient.stop();
+        let mut short_timeout_client = cluster.client_with(coordinator, patience);
+        let _ = short_timeout_client.put("short", "1").await;
+        short_timeout_client.stop();
         for call in [put("lost", "1"), get("lost")] {
             let before = cluster.sim.now();
             let response = cluster.send_once(coordinator, call.clone(), 10_000).await;
@@ -227,14 +227,14 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
                 let response = raw_client.send(&request, server, 10_000).await;
                 raw_client.complete(&request, &response);
                 raw_client.stop();
-                let busy = matches!(response, Some(Response::Refused { why: Refusal::Busy, .. }));
-                (busy, (sim.now() - before).as_millis())
+                let is_busy = matches!(response, Some(Response::Refused { why: Refusal::Busy, .. }));
+                (is_busy, (sim.now() - before).as_millis())
             }
         });
         let responses = futures::future::join_all(requests).await;
-        let refused_at_once =
-            responses.iter().filter(|(busy, elapsed_ms)| *busy && *elapsed_ms < 100).count();
-        if refused_at_once == 20 {
+        let immediate_refusals =
+            responses.iter().filter(|(is_busy, elapsed_ms)| *is_busy && *elapsed_ms < 100).count();
+        if immediate_refusals == 20 {
             cluster.heal_all();
             cluster.await_coordinator(&cluster.all()).await?;
             let expected = "All servers are running again, and no other request is waiting here.";
@@ -244,7 +244,7 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
             "the course's design",
             format!(
                 "30 requests arrived at {server} simultaneously, but only 10 are allowed to wait. Within 100 ms it \
-                 refused {refused_at_once} because too many were waiting."
+                 refused {immediate_refusals} because too many were waiting."
             ),
             "There is no coordinator, so 10 requests should wait and 20 should be refused immediately.",
             cluster.witnesses(&[server]),
@@ -349,15 +349,15 @@ pub(super) fn lost_forward_reply(seed: u64) -> Run {
 }
 
 pub(super) fn no_forwarding_loops(seed: u64) -> Run {
-    let scripted = Server(4);
-    let setup = Setup { scripted: Some(scripted), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
+    let scripted_server = Server(4);
+    let setup = Setup { scripted: Some(scripted_server), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let follower = cluster.others(&[coordinator])[0];
         let raw_client = cluster.raw_client();
         let request = raw_client.invoke(put("a", "1"));
-        let response = cluster.forward_as(scripted, follower, &request).await;
+        let response = cluster.forward_as(scripted_server, follower, &request).await;
         let forwards = cluster.counts.forwards.borrow().get(&request.op).copied().unwrap_or(0);
         raw_client.complete(&request, &response);
         raw_client.stop();

@@ -13,7 +13,8 @@ const MAX_PASSES: u64 = 20;
 
 /// Recovers one long segment, and then many short ones.
 pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
-    for (count, per_segment, shape) in [(1, 400, "in one segment"), (200, 2, "in 200 segments")] {
+    for (count, per_segment, layout_description) in [(1, 400, "in one segment"), (200, 2, "in 200 segments")]
+    {
         let segments = long_log(count, per_segment);
         let batches = count * per_segment;
         let bytes = segments.iter().map(|segment| segment.bytes.len() as u64).sum::<u64>();
@@ -25,15 +26,15 @@ pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
             let _ = recover(segments.into_iter(), &mut log);
             (batches_read() - before.0, total_allocated() - before.1)
         };
-        let (reads, allocated) = disk.sim.on(Server(1).into(), measure).await;
+        let (reads, allocated_bytes) = disk.sim.on(Server(1).into(), measure).await;
         let (cost, remedy) = if reads > MAX_PASSES * batches {
             (
                 format!("read a batch {reads} times"),
                 "Read each batch where the last one ends, without searching for it.",
             )
-        } else if allocated > MAX_PASSES * bytes {
+        } else if allocated_bytes > MAX_PASSES * bytes {
             (
-                format!("allocated {allocated} bytes for {bytes} bytes of log"),
+                format!("allocated {allocated_bytes} bytes for {bytes} bytes of log"),
                 "Borrow the segments instead of copying them.",
             )
         } else {
@@ -41,7 +42,7 @@ pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
         };
         return Err(unmet(
             "Lab 5",
-            format!("To recover an intact log of {batches} batches {shape}, recovery {cost}."),
+            format!("To recover an intact log of {batches} batches {layout_description}, recovery {cost}."),
             format!(
                 "Its cost should be proportional to the length of the log, not to the square of it. {remedy}"
             ),

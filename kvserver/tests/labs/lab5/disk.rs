@@ -19,7 +19,7 @@ pub(super) struct Disk {
 /// The result of recovering a disk.
 pub(super) struct RecoveryResult {
     /// The accepted batches: their numbers and records.
-    accepted: Vec<(u64, Vec<u8>)>,
+    accepted_batches: Vec<(u64, Vec<u8>)>,
     result: Result<(), Damage>,
     tail: Tail,
 }
@@ -47,7 +47,7 @@ impl Disk {
 
     /// Runs the student's recovery on this disk.
     pub(super) async fn recover(&self, image: &CrashImage) -> RecoveryResult {
-        self.recover_rejecting(image, None).await
+        self.recover_with_invalid_batch(image, None).await
     }
 
     /// Checks that recovery fails if the kit does not understand the records in this intact batch.
@@ -56,7 +56,7 @@ impl Disk {
         image: &CrashImage,
         batch: &WrittenBatch,
     ) -> ScenarioResult {
-        let recovered = self.recover_rejecting(image, Some(batch.number)).await;
+        let recovered = self.recover_with_invalid_batch(image, Some(batch.number)).await;
         if recovered.result.is_err() {
             return Ok(());
         }
@@ -72,7 +72,7 @@ impl Disk {
     }
 
     /// Runs the student's recovery. The records in batch number `invalid` are rejected.
-    async fn recover_rejecting(&self, image: &CrashImage, invalid: Option<u64>) -> RecoveryResult {
+    async fn recover_with_invalid_batch(&self, image: &CrashImage, invalid: Option<u64>) -> RecoveryResult {
         let segments = image.segments.clone().into_iter();
         let mut accepted = Vec::new();
         let mut accept = |_: &Segment, batch: &Batch<'_>| {
@@ -85,7 +85,7 @@ impl Disk {
         let mut log = Recovery::new(&mut accept);
         let result = self.sim.on(Server(1).into(), async { recover(segments, &mut log) }).await;
         let tail = log.tail;
-        RecoveryResult { accepted, result, tail }
+        RecoveryResult { accepted_batches: accepted, result, tail }
     }
 }
 
@@ -100,12 +100,12 @@ impl RecoveryResult {
                 self.describe_continuation(image),
             ));
         }
-        let confirmed = image.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
-        if let Some(confirmed) = confirmed.filter(|confirmed| self.last_accepted() < *confirmed) {
+        let last_synced = image.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
+        if let Some(last_synced) = last_synced.filter(|last_synced| self.last_accepted() < *last_synced) {
             return Err(wrong_data_failure(
                 image,
                 format!(
-                    "{event}. Recovery ends the log {}, even though batch {confirmed} was acknowledged.",
+                    "{event}. Recovery ends the log {}, even though batch {last_synced} was acknowledged.",
                     self.describe_end()
                 ),
                 "It should keep that batch: a completed sync covered it, so the server may have \
@@ -127,7 +127,7 @@ impl RecoveryResult {
                  the log ends before it, as it can after any crash."
             );
         }
-        let log = if self.accepted.is_empty() { "The log starts" } else { "The log continues" };
+        let log = if self.accepted_batches.is_empty() { "The log starts" } else { "The log continues" };
         format!("{log} with batch {number}, which is intact: segment {segment}, byte {start}.")
     }
 
@@ -139,9 +139,9 @@ impl RecoveryResult {
         let contains = |batch: &&WrittenBatch, offset: &usize| {
             (batch.begin..batch.begin + batch.bytes.len()).contains(offset)
         };
-        let mut in_tail = accepted.clone().filter(|batch| batch.segment == *segment);
-        let erased = in_tail.find(|batch| leftovers.iter().any(|offset| contains(batch, offset)));
-        if let Some(WrittenBatch { number, .. }) = erased {
+        let mut tail_batches = accepted.clone().filter(|batch| batch.segment == *segment);
+        let erased_batch = tail_batches.find(|batch| leftovers.iter().any(|offset| contains(batch, offset)));
+        if let Some(WrittenBatch { number, .. }) = erased_batch {
             return Err(wrong_data_failure(
                 image,
                 format!("{event}. Recovery accepts batch {number}, but also lists it as a leftover."),
@@ -180,7 +180,7 @@ impl RecoveryResult {
     /// Checks that the accepted batches are the first ones that were written, in order and without duplicates.
     fn check_accepted_batches(&self, image: &CrashImage, event: &str) -> ScenarioResult {
         let mut expected = image.written.iter();
-        for (number, records) in &self.accepted {
+        for (number, records) in &self.accepted_batches {
             let batch = expected.next();
             if !batch.is_some_and(|batch| batch.number == *number && batch.bytes.ends_with(records)) {
                 let next = match batch {
@@ -295,14 +295,14 @@ impl RecoveryResult {
         }
         let new = after.written.iter().filter(|batch| batch.number > first.last_accepted());
         let new = new.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
-        let expected: Vec<_> = first.accepted.iter().cloned().chain(new).collect();
-        if self.accepted == expected {
+        let expected: Vec<_> = first.accepted_batches.iter().cloned().chain(new).collect();
+        if self.accepted_batches == expected {
             return Ok(());
         }
         let last = after.written.last().map_or(0, |batch| batch.number);
         let prefix =
             format!("After a crash, a server extended its log up to batch {last}, and the next recovery");
-        Err(match self.accepted.iter().find(|batch| !expected.contains(batch)) {
+        Err(match self.accepted_batches.iter().find(|batch| !expected.contains(batch)) {
             Some((number, records)) => {
                 let is_same = |batch: &Batch<'_>| batch.number == *number && batch.records == records;
                 let start =
@@ -327,12 +327,12 @@ impl RecoveryResult {
 
     /// Returns the number of the last accepted batch; 0 if there is none.
     fn last_accepted(&self) -> u64 {
-        self.accepted.last().map_or(0, |(number, _)| *number)
+        self.accepted_batches.last().map_or(0, |(number, _)| *number)
     }
 
     /// Describes where the log ends, for the end of a sentence.
     fn describe_end(&self) -> String {
-        if self.accepted.is_empty() {
+        if self.accepted_batches.is_empty() {
             "before its first batch".to_owned()
         } else {
             format!("after batch {}", self.last_accepted())
@@ -367,25 +367,28 @@ fn describe_disk(image: &CrashImage) -> String {
     for segment in &image.segments {
         let written = || image.written.iter().filter(|batch| batch.segment == segment.number);
         let batches: Vec<u64> = written().map(|batch| batch.number).collect();
-        let torn = written().filter(|batch| intact_batch(image, batch).is_none());
-        let torn: Vec<u64> = torn.map(|batch| batch.number).collect();
+        let torn_batches = written().filter(|batch| intact_batch(image, batch).is_none());
+        let torn_batches: Vec<u64> = torn_batches.map(|batch| batch.number).collect();
         match groups.last_mut() {
             _ if batches.is_empty() => {}
             // Intact segments are listed together.
-            Some([segments, earlier, damaged]) if damaged.is_empty() && torn.is_empty() => {
+            Some([segments, earlier, damage_note]) if damage_note.is_empty() && torn_batches.is_empty() => {
                 segments.push(segment.number);
                 earlier.extend(batches);
             }
-            _ => groups.push([vec![segment.number], batches, torn]),
+            _ => groups.push([vec![segment.number], batches, torn_batches]),
         }
     }
-    let groups = groups.iter().map(|[segments, batches, torn]| {
-        let torn =
-            if torn.is_empty() { String::new() } else { format!(" (damaged: {})", format_ranges(torn)) };
+    let groups = groups.iter().map(|[segments, batches, torn_batches]| {
+        let torn_batches = if torn_batches.is_empty() {
+            String::new()
+        } else {
+            format!(" (damaged: {})", format_ranges(torn_batches))
+        };
         let segment_plural = if segments.len() > 1 { "s" } else { "" };
         let batch_plural = if batches.len() > 1 { "es" } else { "" };
         format!(
-            "segment{segment_plural} {} with batch{batch_plural} {}{torn}",
+            "segment{segment_plural} {} with batch{batch_plural} {}{torn_batches}",
             format_ranges(segments),
             format_ranges(batches)
         )

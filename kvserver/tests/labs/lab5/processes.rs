@@ -4,7 +4,7 @@
 //! These tests do not count towards the grade, because they depend on real time. If the host machine causes a failure,
 //! the test is reported as not judged.
 
-use super::servers::{Binaries, Cluster, TestError, TestResult, name, wait, while_trying_to};
+use super::servers::{Binaries, Cluster, TestError, TestResult, error_context, name, wait};
 use super::{new_log, run_disk_scenario};
 use labrpc::NotImplemented;
 use raft_wal::segment::{BATCH_HEADER_BYTES, HEAD, Segment};
@@ -27,8 +27,8 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
     let result =
         Binaries::build().and_then(|programs| Cluster::start(programs, name)).and_then(|mut cluster| {
             test(&mut cluster).and_then(|()| cluster.judge()).map_err(|stop| match stop {
-                TestError::Failed(what) => TestError::Failed(format!(
-                    "{what}\n  traces, logs and data are in {}",
+                TestError::Failed(message) => TestError::Failed(format!(
+                    "{message}\n  traces, logs and data are in {}",
                     cluster.folder.display()
                 )),
                 other => other,
@@ -39,7 +39,7 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
         });
     match result {
         Ok(()) => Ok(()),
-        Err(TestError::Failed(what)) => anyhow::bail!(what),
+        Err(TestError::Failed(message)) => anyhow::bail!(message),
         Err(TestError::NotJudged(reason)) => {
             eprintln!("{name} was not judged: {}", reason.trim_end());
             Ok(())
@@ -55,11 +55,11 @@ fn check_implemented() -> anyhow::Result<()> {
         Ok(())
     });
     match run.ending {
-        Ending::Aborted(Abort::NotImplemented(NotImplemented { what, place })) => {
-            anyhow::bail!("not implemented: {} ({place})", what.trim_end_matches('.'))
+        Ending::Aborted(Abort::NotImplemented(NotImplemented { what: message, place: location })) => {
+            anyhow::bail!("not implemented: {} ({location})", message.trim_end_matches('.'))
         }
-        Ending::Aborted(Abort::Panic { message, place, .. }) => {
-            anyhow::bail!("recovery panics on a new server's log: {message} ({place})")
+        Ending::Aborted(Abort::Panic { message, place: location, .. }) => {
+            anyhow::bail!("recovery panics on a new server's log: {message} ({location})")
         }
         _ => Ok(()),
     }
@@ -139,13 +139,13 @@ fn kill_when_idle(cluster: &mut Cluster, server: usize) -> TestResult<(PathBuf, 
 
 /// Returns the last segment of a log.
 fn last_segment(folder: &Path) -> TestResult<(PathBuf, Segment)> {
-    let entries = fs::read_dir(folder).map_err(while_trying_to("read a log directory"))?;
+    let entries = fs::read_dir(folder).map_err(error_context("read a log directory"))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths.into_iter().rev() {
         let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".segment")?.parse().ok());
         let Some(number) = number else { continue };
-        let bytes = fs::read(&path).map_err(while_trying_to("read a log"))?;
+        let bytes = fs::read(&path).map_err(error_context("read a log"))?;
         // The salt is the fifth field of a segment's header.
         let salt =
             bytes.get(32..).and_then(|rest| rest.first_chunk()).map_or(0, |salt| u64::from_le_bytes(*salt));
@@ -159,7 +159,7 @@ fn last_segment(folder: &Path) -> TestResult<(PathBuf, Segment)> {
 
 /// Modifies the bytes of a file, starting at offset `at`.
 fn modify_file(path: &Path, at: usize, change: impl Fn(&mut [u8])) -> TestResult {
-    let mut bytes = fs::read(path).map_err(while_trying_to("read a log"))?;
+    let mut bytes = fs::read(path).map_err(error_context("read a log"))?;
     change(&mut bytes[at..]);
-    fs::write(path, bytes).map_err(while_trying_to("write a log"))
+    fs::write(path, bytes).map_err(error_context("write a log"))
 }

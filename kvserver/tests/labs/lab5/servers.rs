@@ -29,7 +29,7 @@ pub(super) enum TestError {
 pub(super) type TestResult<T = ()> = Result<T, TestError>;
 
 /// Turns a system error into a message that names the failed step.
-pub(super) fn while_trying_to<E: std::fmt::Display>(description: &str) -> impl FnOnce(E) -> TestError + '_ {
+pub(super) fn error_context<E: std::fmt::Display>(description: &str) -> impl FnOnce(E) -> TestError + '_ {
     move |error| TestError::NotJudged(format!("this machine cannot {description}: {error}"))
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Binaries {
 impl Binaries {
     /// Builds the binaries next to this test binary, with the same profile.
     pub(super) fn build() -> TestResult<Binaries> {
-        let test = std::env::current_exe().map_err(while_trying_to("find this test program"))?;
+        let test = std::env::current_exe().map_err(error_context("find this test program"))?;
         let profile_dir = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         // Cargo reuses what `cargo test` has built only if the whole workspace is selected, which decides the features,
@@ -61,12 +61,12 @@ impl Binaries {
         }
         let build =
             cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../..")).stdin(Stdio::null()).output();
-        let build = build.map_err(while_trying_to("start cargo"))?;
+        let build = build.map_err(error_context("start cargo"))?;
         let output = String::from_utf8_lossy(&build.stderr).into_owned();
         if build.status.success() {
             Ok(Binaries { folder: profile_dir.to_owned() })
         } else {
-            Err(while_trying_to("build the servers")(output))
+            Err(error_context("build the servers")(output))
         }
     }
 
@@ -83,20 +83,20 @@ pub(super) struct Cluster {
     /// The HTTP port of each server.
     http: Vec<u16>,
     nodes: String,
-    running: Vec<Option<Process>>,
+    processes: Vec<Option<Process>>,
 }
 
 impl Cluster {
     pub(super) fn start(programs: Binaries, name: &str) -> TestResult<Cluster> {
         let folder = programs.folder.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
-        fs::create_dir_all(&folder).map_err(while_trying_to("create a directory"))?;
-        let free = free_addresses(2 * SERVERS).map_err(while_trying_to("find free ports"))?;
+        fs::create_dir_all(&folder).map_err(error_context("create a directory"))?;
+        let free = free_addresses(2 * SERVERS).map_err(error_context("find free ports"))?;
         let (http, nodes) = free.split_at(SERVERS);
         let http = http.iter().map(SocketAddr::port).collect();
         let nodes: Vec<String> =
             (1..).zip(nodes).map(|(number, address)| format!("s{number}={address}")).collect();
-        let running = (0..SERVERS).map(|_| None).collect();
-        let mut cluster = Cluster { programs, folder, http, nodes: nodes.join(","), running };
+        let processes = (0..SERVERS).map(|_| None).collect();
+        let mut cluster = Cluster { programs, folder, http, nodes: nodes.join(","), processes };
         (0..SERVERS).try_for_each(|server| cluster.run(server))?;
         Ok(cluster)
     }
@@ -104,7 +104,7 @@ impl Cluster {
     /// Starts a server with its existing data.
     pub(super) fn run(&mut self, server: usize) -> TestResult {
         let name = name(server);
-        let messages = File::create(self.output_file(server)).map_err(while_trying_to("create a file"))?;
+        let messages = File::create(self.output_file(server)).map_err(error_context("create a file"))?;
         let mut command = labrpc::process::command(self.programs.path("kvserver"));
         command.args(["run", "--until-stdin-closes", "--id", &name, "--cluster-nodes", &self.nodes]);
         // The store would not use the student's lab 3 code.
@@ -113,13 +113,13 @@ impl Cluster {
         command.arg("--storage-data").arg(self.folder.join("data"));
         command.arg("--storage-trace").arg(self.folder.join(&name));
         let process = Process::start(&mut command, messages);
-        self.running[server] = Some(process.map_err(while_trying_to("start a server"))?);
+        self.processes[server] = Some(process.map_err(error_context("start a server"))?);
         Ok(())
     }
 
     /// Kills a server, as `kill -9` does.
     pub(super) fn kill(&mut self, server: usize) {
-        self.running[server] = None;
+        self.processes[server] = None;
     }
 
     /// Returns the directory of a server's log.
@@ -159,7 +159,7 @@ impl Cluster {
             }
             Ok(self.has_exited(server).then_some(()))
         })?;
-        self.running[server] = None;
+        self.processes[server] = None;
         Ok(self.output(server))
     }
 
@@ -167,19 +167,19 @@ impl Cluster {
     fn wait_for_exit(&mut self, server: usize) -> TestResult {
         let description = format!("{} exited", name(server));
         wait(&description, || Ok(self.has_exited(server).then_some(())))?;
-        self.running[server] = None;
+        self.processes[server] = None;
         Ok(())
     }
 
     fn has_exited(&mut self, server: usize) -> bool {
-        let process = self.running[server].as_mut();
+        let process = self.processes[server].as_mut();
         process.is_none_or(|process| process.exit_status().is_some())
     }
 
     /// Fails if a server has exited without being killed.
     fn check_running(&mut self) -> TestResult {
         for server in 0..SERVERS {
-            let exit_status = self.running[server].as_mut().and_then(Process::exit_status);
+            let exit_status = self.processes[server].as_mut().and_then(Process::exit_status);
             if let Some(status) = exit_status {
                 let output = self.output(server);
                 if output.contains("in use") {
@@ -199,7 +199,7 @@ impl Cluster {
     fn request(&mut self, method: &str, path: &str, body: &str, codes: &[u16]) -> TestResult<(u16, String)> {
         wait(&format!("a server answered {method} {path}"), || {
             self.check_running()?;
-            let ports = self.http.iter().zip(&self.running).filter(|(_, process)| process.is_some());
+            let ports = self.http.iter().zip(&self.processes).filter(|(_, process)| process.is_some());
             let mut responses = ports.filter_map(|(port, _)| http(*port, method, path, body));
             Ok(responses.find(|(code, _)| codes.contains(code)))
         })
@@ -236,19 +236,19 @@ impl Cluster {
     /// Stops the servers and judges their combined traces as one run.
     pub(super) fn judge(&mut self) -> TestResult {
         for server in 0..SERVERS {
-            if let Some(process) = &mut self.running[server] {
+            if let Some(process) = &mut self.processes[server] {
                 process.close_stdin();
                 self.wait_for_exit(server)?;
             }
         }
-        let entries = fs::read_dir(&self.folder).map_err(while_trying_to("read a directory"))?;
+        let entries = fs::read_dir(&self.folder).map_err(error_context("read a directory"))?;
         let traces = entries
             .flatten()
             .map(|entry| entry.path())
             .filter(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
         let output =
             Command::new(self.programs.path("tracecheck")).args(["check", "--merge"]).args(traces).output();
-        let output = output.map_err(while_trying_to("start the judge"))?;
+        let output = output.map_err(error_context("start the judge"))?;
         match output.status.code() {
             Some(0) => Ok(()),
             Some(1) => Err(TestError::Failed(String::from_utf8_lossy(&output.stdout).into_owned())),

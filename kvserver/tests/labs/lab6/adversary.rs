@@ -2,7 +2,7 @@
 
 use super::DESIGN;
 use super::clients::{Client, Workload};
-use super::controllers::{Running, Task};
+use super::controllers::{RunningController, Task};
 use super::lab6a::{check_assignment, check_moves};
 use super::world::{G1, Setup, World, config, simulate};
 use crate::adversary::Operations;
@@ -30,7 +30,7 @@ struct Attack {
     dice: Rc<Dice>,
     mode: Controllers,
     /// The controllers that have neither been waited for nor crashed.
-    controllers: Rc<RefCell<Vec<Running>>>,
+    controllers: Rc<RefCell<Vec<RunningController>>>,
     /// Those of them that stay cut off until the attack is over.
     stragglers: Rc<RefCell<Vec<Node>>>,
 }
@@ -44,10 +44,10 @@ pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
         // A change is stuck halfway, and the last group has left.
         let ids: Vec<GroupId> = (1..groups).map(GroupId).collect();
         let [old, new] = [2, 3].map(|number| config(number, &dice.sample(&ids, 1..=3)));
-        setup.first = old.clone();
+        setup.initial_config = old.clone();
         (0..SHARDS)
             .filter(|_| dice.percent(50))
-            .for_each(|shard| setup.first.owners[shard] = new.owners[shard]);
+            .for_each(|shard| setup.initial_config.owners[shard] = new.owners[shard]);
         setup.layout = Layout::changing(&old, &new);
     }
     simulate(seed, setup, async move |world| {
@@ -75,7 +75,7 @@ pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
             controllers: Rc::default(),
             stragglers: Rc::default(),
         };
-        adversary.supervise(Box::pin(attack.play())).await
+        adversary.supervise(Box::pin(attack.run())).await
     })
 }
 
@@ -86,7 +86,7 @@ fn check_stored(record: &Record) -> ScenarioResult {
 }
 
 impl Attack {
-    async fn play(self) -> ScenarioResult {
+    async fn run(self) -> ScenarioResult {
         let world = &self.world;
         let is_replicated = world.servers(G1).len() > 1;
         let rounds = match self.mode {
@@ -149,7 +149,7 @@ impl Attack {
                 operations.observe(&client.run(call).await?);
             } else {
                 // Clerks have longer timeouts, so this can take long. A client that has given up leaves.
-                match client.run_patiently(call).await {
+                match client.run_without_timeout(call).await {
                     Ok(outcome) => operations.observe(&outcome),
                     Err(_) => break,
                 }
@@ -209,7 +209,7 @@ impl Attack {
     }
 
     /// Crashes a controller or cuts it off, right after any of its calls or replies.
-    async fn interrupt(self, controller: Running) {
+    async fn interrupt(self, controller: RunningController) {
         let node = controller.node();
         let dice = &self.dice;
         let (action, max_count) = dice.pick(&[
@@ -224,7 +224,7 @@ impl Attack {
         if dice.percent(25) {
             return self.controllers.borrow_mut().remove(position).crash();
         }
-        controller.cut_off();
+        controller.disconnect();
         if dice.percent(60) {
             return self.stragglers.borrow_mut().push(node);
         }
@@ -237,18 +237,19 @@ impl Attack {
         if self.mode == Controllers::None {
             return Ok(());
         }
-        let is_straggler = |controller: &Running| self.stragglers.borrow().contains(&controller.node());
+        let is_straggler =
+            |controller: &RunningController| self.stragglers.borrow().contains(&controller.node());
         let (stragglers, others): (Vec<_>, Vec<_>) =
             self.controllers.take().into_iter().partition(is_straggler);
         self.settle(others).await?;
         self.controllers.replace(stragglers);
         self.retire_groups();
         let stragglers = self.controllers.take();
-        stragglers.iter().for_each(Running::reconnect);
+        stragglers.iter().for_each(RunningController::reconnect);
         self.settle(stragglers).await
     }
 
-    async fn settle(&self, controllers: Vec<Running>) -> ScenarioResult {
+    async fn settle(&self, controllers: Vec<RunningController>) -> ScenarioResult {
         for controller in controllers {
             controller.finish().await?;
         }
@@ -264,12 +265,14 @@ impl Attack {
         let layout = self.world.layout();
         let controllers = self.controllers.borrow();
         let is_needed = |group: &GroupId| {
-            let joins = |controller: &Running| matches!(controller.task.change(), Some(Change::Join(groups)) if groups.contains(group));
+            let is_joining = |controller: &RunningController| matches!(controller.task.change(), Some(Change::Join(groups)) if groups.contains(group));
             layout.current.groups.contains(group)
                 || layout.latest().groups.contains(group)
-                || controllers.iter().any(joins)
+                || controllers.iter().any(is_joining)
         };
-        let unneeded = self.world.groups().into_iter().filter(|group| !is_needed(group));
-        unneeded.flat_map(|group| self.world.servers(group)).for_each(|server| self.adversary.retire(server));
+        let unused_groups = self.world.groups().into_iter().filter(|group| !is_needed(group));
+        unused_groups
+            .flat_map(|group| self.world.servers(group))
+            .for_each(|server| self.adversary.retire(server));
     }
 }

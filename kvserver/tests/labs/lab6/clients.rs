@@ -39,10 +39,10 @@ impl World {
     }
 
     pub(super) fn client_with(&self, layout: Layout, timeout: Duration) -> Client {
-        self.client_pausing(layout, timeout, Duration::from_millis(50))
+        self.client_with_pause(layout, timeout, Duration::from_millis(50))
     }
 
-    pub(super) fn client_pausing(&self, layout: Layout, timeout: Duration, pause: Duration) -> Client {
+    pub(super) fn client_with_pause(&self, layout: Layout, timeout: Duration, pause: Duration) -> Client {
         let network = self.new_client(None);
         // The router needs no timeout for an attempt, because the clerks have their own.
         let patience = Patience { operation: timeout, pause, attempt: timeout + 2 * GRACE };
@@ -54,13 +54,14 @@ impl World {
         let network = self.new_client(None);
         let client_id = client_id(&network);
         network.host.recorder().record(Event::KvslibStart { client_id }, None, None);
-        RawClient { world: self.clone(), network, last: Op { client_id, op_id: 0 } }
+        RawClient { world: self.clone(), network, last_op: Op { client_id, op_id: 0 } }
     }
 
     /// Makes the servers' responses to a client get lost, or arrive again.
-    pub(super) fn lose_responses(&self, client: Node, are_lost: bool) {
+    pub(super) fn lose_responses(&self, client: Node, should_drop: bool) {
         for server in self.groups().into_iter().flat_map(|group| self.servers(group)) {
-            self.sim.link(server.into(), client, |link| link.lose_replies = if are_lost { 1_000 } else { 0 });
+            self.sim
+                .link(server.into(), client, |link| link.lose_replies = if should_drop { 1_000 } else { 0 });
         }
     }
 }
@@ -83,7 +84,7 @@ impl Client {
     }
 
     /// Runs an operation, however long it takes.
-    pub(super) async fn run_patiently(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
+    pub(super) async fn run_without_timeout(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
         self.world.sim.on(self.node(), self.client.operate(call)).await
     }
 
@@ -130,7 +131,7 @@ impl Client {
 pub(super) struct RawClient {
     world: World,
     network: Network,
-    last: Op,
+    last_op: Op,
 }
 
 impl RawClient {
@@ -138,16 +139,16 @@ impl RawClient {
     pub(super) async fn send(&mut self, group: GroupId, call: KvCall) -> Result<KvOutcome, Expectation> {
         let leader = self.world.await_leader(group).await?;
         let host = self.network.host.clone();
-        self.last.op_id += 1;
-        let request = Request { op: self.last, call };
+        self.last_op.op_id += 1;
+        let request = Request { op: self.last_op, call };
         let call = Box::new(request.call.clone());
-        host.recorder().record(Event::Invoke { op: self.last, call }, None, None);
+        host.recorder().record(Event::Invoke { op: self.last_op, call }, None, None);
         let remote = Remote::new(host.clone(), leader, self.network.connect(leader, SERVICE));
         let outcome = match remote.request(&request, host.now() + GRACE).await {
             Some(Response::Done(outcome)) => outcome,
             _ => KvOutcome::Unknown {},
         };
-        host.recorder().record(Event::Return { op: self.last, outcome: outcome.clone() }, None, None);
+        host.recorder().record(Event::Return { op: self.last_op, outcome: outcome.clone() }, None, None);
         Ok(outcome)
     }
 
@@ -177,7 +178,11 @@ impl RawClient {
     }
 
     pub(super) fn stop(self) {
-        self.network.host.recorder().record(Event::KvslibStop { client_id: self.last.client_id }, None, None);
+        self.network.host.recorder().record(
+            Event::KvslibStop { client_id: self.last_op.client_id },
+            None,
+            None,
+        );
     }
 }
 
@@ -186,7 +191,7 @@ impl RawClient {
 pub(super) struct Workload {
     world: World,
     is_stopped: Rc<Cell<bool>>,
-    running: Rc<Cell<u32>>,
+    running_count: Rc<Cell<u32>>,
     failure: Rc<RefCell<Option<Expectation>>>,
 }
 
@@ -200,7 +205,7 @@ impl Workload {
         let workload = Workload {
             world: world.clone(),
             is_stopped: Rc::default(),
-            running: Rc::default(),
+            running_count: Rc::default(),
             failure: Rc::default(),
         };
         for n in 0..clients {
@@ -238,21 +243,23 @@ impl Workload {
         mut client: Client,
         work: impl AsyncFnOnce(&mut Client) -> ScenarioResult + 'static,
     ) {
-        self.running.set(self.running.get() + 1);
+        self.running_count.set(self.running_count.get() + 1);
         let this = self.clone();
         client.host.clone().spawn(Box::pin(async move {
             match work(&mut client).await {
                 Ok(()) => client.stop(),
                 Err(failure) => drop(this.failure.borrow_mut().get_or_insert(failure)),
             }
-            this.running.set(this.running.get() - 1);
+            this.running_count.set(this.running_count.get() - 1);
         }));
     }
 
     /// Waits for the operations in progress, each of which has its own timeout. Returns the first failure.
     pub(super) async fn finish(self) -> ScenarioResult {
         self.is_stopped.set(true);
-        self.world.wait_until(120_000, || self.running.get() == 0 || self.failure.borrow().is_some()).await;
+        self.world
+            .wait_until(120_000, || self.running_count.get() == 0 || self.failure.borrow().is_some())
+            .await;
         self.failure.take().map_or(Ok(()), Err)
     }
 }

@@ -3,7 +3,7 @@
 use super::gate::{Gate, Quota};
 use super::lab6a::names;
 use super::world::World;
-use crate::check::unmet_design;
+use crate::check::design_violation;
 use kvclient::shards::protocol::GroupRpcRequest;
 use kvclient::shards::{Change, Controller, GroupId, Groups, ShardConfig};
 use labrpc::schema::{Event, Node};
@@ -43,7 +43,7 @@ impl fmt::Display for Task {
 
 /// A controller that is working in the background.
 #[derive(Clone)]
-pub(super) struct Running {
+pub(super) struct RunningController {
     world: World,
     recorder: Recorder,
     pub(super) task: Task,
@@ -54,14 +54,19 @@ pub(super) struct Running {
 
 impl World {
     /// Starts a controller. With a quota, only that many of its messages leave it.
-    pub(super) fn start_controller(&self, task: Task, quota: Option<Quota>) -> Running {
+    pub(super) fn start_controller(&self, task: Task, quota: Option<Quota>) -> RunningController {
         let gate = Rc::new(Gate::default());
         gate.open(quota);
         let network = self.new_client(Some(gate.clone()));
         let world = self.clone();
         let recorder = network.host.recorder().clone();
-        let running =
-            Running { world: world.clone(), recorder, task: task.clone(), gate, result: Rc::default() };
+        let running = RunningController {
+            world: world.clone(),
+            recorder,
+            task: task.clone(),
+            gate,
+            result: Rc::default(),
+        };
         let result = running.result.clone();
         network.host.clone().spawn(Box::pin(async move {
             let pending = world.layout().latest().number;
@@ -94,16 +99,16 @@ impl World {
         };
         let was_done =
             is_done(&layout.current) || task.change().is_some_and(|change| self.was_undone(change, pending));
-        let started_layouts = self.observer.borrow().begun.get(&controller).cloned().unwrap_or_default();
+        let initial_layouts = self.observer.borrow().begun.get(&controller).cloned().unwrap_or_default();
         let apply =
             |groups| task.change().map_or_else(|| BTreeSet::clone(groups), |change| change.apply(groups));
-        let wrong_change = started_layouts
+        let wrong_change = initial_layouts
             .iter()
             .filter_map(|layout| Some((&layout.current, layout.next.as_ref()?)))
             .find(|(old, new)| new.groups != apply(&old.groups));
         if let Some((old, new)) = wrong_change {
             let [before, after] = [old, new].map(|config| names(&config.groups));
-            return Err(unmet_design(
+            return Err(design_violation(
                 format!(
                     "Controller {controller} (`{task}`) changed the groups from {before} to {after} in configuration {}.",
                     new.number
@@ -135,7 +140,7 @@ impl World {
             ),
             _ => return Ok(()),
         };
-        Err(unmet_design(message, expected))
+        Err(design_violation(message, expected))
     }
 
     /// Whether a configuration from number `since` on contained the change, although the current one does not.
@@ -172,7 +177,7 @@ impl World {
     }
 }
 
-impl Running {
+impl RunningController {
     pub(super) fn node(&self) -> Node {
         self.recorder.node()
     }
@@ -184,10 +189,10 @@ impl Running {
     /// Waits for the controller to return, and checks that it did its task.
     pub(super) async fn finish(self) -> ScenarioResult {
         self.world.wait_until(CHANGE_MS, || self.has_returned()).await;
-        self.result.get().cloned().unwrap_or_else(|| Err(self.explain_stuck()))
+        self.result.get().cloned().unwrap_or_else(|| Err(self.stall_report()))
     }
 
-    fn explain_stuck(&self) -> Expectation {
+    fn stall_report(&self) -> Expectation {
         let node = self.recorder.node();
         let layout = self.world.layout();
         let observer = self.world.observer.borrow();
@@ -219,11 +224,11 @@ impl Running {
                 "It should read the layout again, and return once its task is done.",
             ),
         };
-        unmet_design(format!("{head}{detail}."), expected)
+        design_violation(format!("{head}{detail}."), expected)
     }
 
     /// Holds back the controller's messages from now on.
-    pub(super) fn cut_off(&self) {
+    pub(super) fn disconnect(&self) {
         if !self.has_returned() {
             self.gate.close();
             self.recorder.record(Event::ControllerCut { is_cut: true }, None, None);

@@ -12,7 +12,7 @@ use super::clients::append;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
 use super::world::{G1, G2, G3, Setup, World, simulate};
-use crate::check::unmet_design;
+use crate::check::design_violation;
 use kvclient::shards::{Change, SHARDS};
 use scenario::{Ending, Run, ScenarioResult};
 use std::cell::RefCell;
@@ -52,7 +52,7 @@ pub(super) fn explore(seed: u64) -> Run {
             let message = format!("The controller has more than {MAX_POINTS} points at which it can stop.");
             let expected =
                 "It should move a shard with at most nine different commands, so that all can be checked.";
-            return Run { ending: Ending::Expectation(unmet_design(message, expected)), ..run };
+            return Run { ending: Ending::Expectation(design_violation(message, expected)), ..run };
         }
     }
 }
@@ -63,18 +63,18 @@ async fn stop_at(world: &World, point: Quota, blocked: &RefCell<Vec<Lane>>) -> S
     client.write_all("a ").await?;
     let first = world.start_controller(Task::Reconfigure(Change::Join(vec![G3])), Some(point));
     world.sleep_ms(500).await;
-    blocked.replace(first.gate.blocked());
-    first.cut_off();
-    let mut write_moved = async |value| -> ScenarioResult {
+    blocked.replace(first.gate.blocked_lanes());
+    first.disconnect();
+    let mut write_moved_shards = async |value| -> ScenarioResult {
         for shard in (0..SHARDS).filter(|shard| world.observer.borrow().serving(*shard) == Some(G3)) {
             client.run(append(shard, value)).await?;
         }
         Ok(())
     };
-    write_moved("b ").await?;
+    write_moved_shards("b ").await?;
     world.run_controller(Task::TakeOver).await?;
     world.settle().await;
-    write_moved("c ").await?;
+    write_moved_shards("c ").await?;
     world.run_controller(Task::Reconfigure(world.toggle(G3))).await?;
     first.reconnect();
     first.finish().await?;

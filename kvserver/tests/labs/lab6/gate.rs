@@ -14,7 +14,7 @@ use tarpc::client::RpcError;
 /// An encoded request and its receiver. A retry is the same message, even if it goes to another server of the group.
 pub(super) type Message = (GroupId, Vec<u8>);
 /// The distinct commands that have been sent.
-pub(super) type Sent = Rc<RefCell<BTreeSet<Message>>>;
+pub(super) type SentCommands = Rc<RefCell<BTreeSet<Message>>>;
 
 /// What a message changes. Messages in different lanes commute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +34,7 @@ pub(super) struct Gate {
     quota: RefCell<Option<Quota>>,
     /// The distinct messages in each lane, in the order of their first attempts.
     lanes: RefCell<BTreeMap<Lane, Vec<Message>>>,
-    waiting: RefCell<Vec<Waker>>,
+    wakers: RefCell<Vec<Waker>>,
 }
 
 impl Gate {
@@ -47,11 +47,11 @@ impl Gate {
     pub(super) fn open(&self, quota: Option<Quota>) {
         self.is_closed.set(false);
         self.quota.replace(quota);
-        self.waiting.take().into_iter().for_each(Waker::wake);
+        self.wakers.take().into_iter().for_each(Waker::wake);
     }
 
     /// Returns the lanes in which a message exceeds the quota.
-    pub(super) fn blocked(&self) -> Vec<Lane> {
+    pub(super) fn blocked_lanes(&self) -> Vec<Lane> {
         let lanes = self.lanes.borrow();
         let over_quota =
             lanes.iter().filter(|(lane, messages)| !self.allows(Some((**lane, messages.len() - 1))));
@@ -101,15 +101,15 @@ impl Gate {
 }
 
 /// A connection that notes commands, and sends its messages through a gate.
-pub(super) struct Tap {
+pub(super) struct GatedWire {
     pub(super) wire: Rc<dyn Wire>,
     pub(super) group: GroupId,
     pub(super) service: &'static str,
-    pub(super) sent: Sent,
+    pub(super) sent: SentCommands,
     pub(super) gate: Option<Rc<Gate>>,
 }
 
-impl Tap {
+impl GatedWire {
     /// Returns a message's lane, or `None` if it changes nothing.
     fn lane(&self, body: &[u8]) -> Option<Lane> {
         match self.service {
@@ -122,7 +122,7 @@ impl Tap {
     }
 }
 
-impl Wire for Tap {
+impl Wire for GatedWire {
     fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
         let message = (self.group, request.body.clone());
         if self.service == GROUP_SERVICE {
@@ -136,7 +136,7 @@ impl Wire for Tap {
                 if !gate.is_closed.get() && gate.allows(position) {
                     return Poll::Ready(());
                 }
-                gate.waiting.borrow_mut().push(cx.waker().clone());
+                gate.wakers.borrow_mut().push(cx.waker().clone());
                 Poll::Pending
             })
             .await;

@@ -4,7 +4,7 @@ use super::DESIGN;
 use super::adversary::{self, Controllers};
 use super::clients::{GRACE, Workload, append, get};
 use super::world::{G1, G2, G3, Setup, config, simulate};
-use crate::check::unmet_design;
+use crate::check::design_violation;
 use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig, rebalance};
 use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::collections::BTreeSet;
@@ -87,18 +87,18 @@ pub(super) fn check_assignment(
     new: &ShardConfig,
     check: Check,
 ) -> ScenarioResult {
-    let Some((flaw, expected)) = check(old, groups, new) else { return Ok(()) };
+    let Some((violation, expected)) = check(old, groups, new) else { return Ok(()) };
     let [before, after] = [old, new].map(|config| names(&config.owners));
     let message =
-        format!("For the groups {}, the owners change from {before} to {after}: {flaw}.", names(groups));
-    Err(unmet_design(message, expected))
+        format!("For the groups {}, the owners change from {before} to {after}: {violation}.", names(groups));
+    Err(design_violation(message, expected))
 }
 
 pub(super) fn names<'a>(groups: impl IntoIterator<Item = &'a GroupId>) -> String {
     format!("[{}]", groups.into_iter().map(GroupId::to_string).collect::<Vec<_>>().join(" "))
 }
 
-fn owned(config: &ShardConfig, group: GroupId) -> usize {
+fn shard_count(config: &ShardConfig, group: GroupId) -> usize {
     config.owners.iter().filter(|owner| **owner == group).count()
 }
 
@@ -107,7 +107,7 @@ fn check_balance(
     groups: &BTreeSet<GroupId>,
     new: &ShardConfig,
 ) -> Option<(String, String)> {
-    let counts = || groups.iter().map(|group| (owned(new, *group), group));
+    let counts = || groups.iter().map(|group| (shard_count(new, *group), group));
     let (min_owned, smallest) = counts().min()?;
     let (max_owned, largest) = counts().max()?;
     Some(if let Some(owner) = new.owners.iter().find(|owner| !groups.contains(owner)) {
@@ -143,12 +143,12 @@ pub(super) fn check_moves(
     new: &ShardConfig,
 ) -> Option<(String, String)> {
     let per_group = SHARDS / groups.len();
-    let extra = SHARDS % groups.len();
-    let counts = || groups.iter().map(|group| owned(old, *group));
-    let may_stay = counts().map(|n| n.min(per_group)).sum::<usize>()
-        + counts().filter(|n| *n > per_group).count().min(extra);
+    let remainder = SHARDS % groups.len();
+    let counts = || groups.iter().map(|group| shard_count(old, *group));
+    let max_unmoved = counts().map(|n| n.min(per_group)).sum::<usize>()
+        + counts().filter(|n| *n > per_group).count().min(remainder);
     let moved = (0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count();
-    let needed = SHARDS - may_stay;
+    let needed = SHARDS - max_unmoved;
     let expected = format!(
         "Only {needed} should move. A group keeps as many of its shards as it can, and those with the most keep \
              the extra ones."
@@ -161,8 +161,8 @@ fn deterministic(seed: u64) -> Run {
     check_assignments(seed, "lab6a_03_deterministic", |old, groups, new| {
         let second = rebalance(old, groups);
         let expected = "The result should depend only on the arguments, and not on the order of a HashMap.";
-        let flaw = || (format!("a second call gives {}", names(&second.owners)), expected.to_owned());
-        check_balance(old, groups, new).or_else(|| (second != *new).then(flaw))
+        let violation = || (format!("a second call gives {}", names(&second.owners)), expected.to_owned());
+        check_balance(old, groups, new).or_else(|| (second != *new).then(violation))
     })
 }
 
@@ -184,7 +184,7 @@ fn own_shards(seed: u64) -> Run {
 fn one_group(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6a_05_one_group", 1, &[G1]), async |world| {
         let pause = Duration::from_secs(3);
-        let mut client = world.client_pausing(world.layout(), 10 * pause, pause);
+        let mut client = world.client_with_pause(world.layout(), 10 * pause, pause);
         let start = world.sim.now();
         client.run(get(0)).await?;
         if world.sim.now() - start >= pause {
@@ -209,7 +209,7 @@ fn one_group(seed: u64) -> Run {
 fn after_a_change(name: &'static str, old: &[GroupId]) -> (Setup, Layout) {
     let first = config(2, &[G1, G2]);
     (
-        Setup { layout: Layout::stable(&first), first, ..Setup::new(name, 3, old) },
+        Setup { layout: Layout::stable(&first), initial_config: first, ..Setup::new(name, 3, old) },
         Layout::stable(&config(1, old)),
     )
 }
@@ -242,7 +242,7 @@ fn halfway(name: &'static str) -> Setup {
     let new = config(2, &[G1, G2]);
     let mut first = old.clone();
     first.owners[5..8].copy_from_slice(&[G3, G2, G2]);
-    Setup { layout: Layout::changing(&old, &new), first, ..Setup::new(name, 2, &[G1]) }
+    Setup { layout: Layout::changing(&old, &new), initial_config: first, ..Setup::new(name, 2, &[G1]) }
 }
 
 fn during_a_change(seed: u64) -> Run {

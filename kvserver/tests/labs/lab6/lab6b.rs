@@ -3,9 +3,9 @@
 use super::DESIGN;
 use super::adversary::{self, Controllers};
 use super::clients::{Client, Workload, append, get};
-use super::controllers::{Running, Task};
+use super::controllers::{RunningController, Task};
 use super::world::{G1, G2, G3, Setup, World, simulate};
-use crate::check::unmet_design;
+use crate::check::design_violation;
 use kvclient::protocol::KvCall;
 use kvclient::shards::{Change, GroupId, SHARDS, Shard};
 use scenario::{Expectation, Run, Scenario, ScenarioResult};
@@ -74,8 +74,8 @@ impl World {
     }
 
     /// Crashes a group and starts a change that needs it. Returns when the change has had time to get stuck.
-    async fn begin_without(&self, down: GroupId, change: Change) -> Running {
-        self.crash_group(down);
+    async fn start_with_group_down(&self, down_group: GroupId, change: Change) -> RunningController {
+        self.crash_group(down_group);
         let controller = self.start_controller(Task::Alone(change), None);
         self.sleep_ms(300).await;
         controller
@@ -104,7 +104,7 @@ fn old_copy_deleted(seed: u64) -> Run {
         world.join(&[G2]).await?;
         world.settle().await;
         if !world.wait_until(2_000, || size() <= before * 3 / 4).await {
-            return Err(unmet_design(
+            return Err(design_violation(
                 format!(
                     "g1 gave away half of its data, but its snapshot takes {} bytes; it took {before} before.",
                     size()
@@ -172,7 +172,7 @@ fn late_commands(seed: u64, name: &'static str, restarts: bool) -> Run {
             world.repeat_commands().await;
         }
         // The shards are frozen again, and g1 has the only copy.
-        let controller = world.begin_without(G2, Change::Join(vec![G2])).await;
+        let controller = world.start_with_group_down(G2, Change::Join(vec![G2])).await;
         world.repeat_commands().await;
         world.start_group(G2);
         controller.finish().await?;
@@ -186,7 +186,7 @@ fn restart(seed: u64) -> Run {
         let mut client = world.client();
         client.write_all("a ").await?;
         world.join(&[G2]).await?;
-        let controller = world.begin_without(G3, Change::Join(vec![G3])).await;
+        let controller = world.start_with_group_down(G3, Change::Join(vec![G3])).await;
         world.restart_from_snapshots(&[G1, G2]).await?;
         world.start_group(G3);
         controller.finish().await?;
@@ -198,11 +198,11 @@ fn restart(seed: u64) -> Run {
 }
 
 /// Returns the shards that neither come from a group nor go to it in the change in progress.
-fn independent_of(world: &World, down: GroupId) -> Vec<Shard> {
+fn unaffected_shards(world: &World, down_group: GroupId) -> Vec<Shard> {
     let layout = world.layout();
     (0..SHARDS)
         .filter(|shard| {
-            ![&layout.current, layout.latest()].iter().any(|config| config.owners[*shard] == down)
+            ![&layout.current, layout.latest()].iter().any(|config| config.owners[*shard] == down_group)
         })
         .collect()
 }
@@ -213,23 +213,23 @@ fn group_down(seed: u64) -> Run {
         let leave = Change::Leave(vec![G2, G3]);
         let mut client = world.client();
         // Both groups are down in turn, so no order of the moves is right by luck.
-        for (down, change) in [(G2, &join), (G2, &leave), (G3, &join)] {
-            let controller = world.begin_without(down, change.clone()).await;
+        for (down_group, change) in [(G2, &join), (G2, &leave), (G3, &join)] {
+            let controller = world.start_with_group_down(down_group, change.clone()).await;
             let next = world.layout().latest().clone();
-            for shard in independent_of(&world, down) {
+            for shard in unaffected_shards(&world, down_group) {
                 let to = next.owners[shard];
                 if !world.wait_until(5_000, || world.observer.borrow().serving(shard) == Some(to)).await {
                     let location = world.observer.borrow().whereabouts(shard, to);
-                    return Err(unmet_design(
-                        format!("While {down} is down, {location}."),
+                    return Err(design_violation(
+                        format!("While {down_group} is down, {location}."),
                         format!(
-                            "That move does not involve {down}, so it should not wait for the moves that do."
+                            "That move does not involve {down_group}, so it should not wait for the moves that do."
                         ),
                     ));
                 }
                 client.run(append(shard, "a ")).await?;
             }
-            world.start_group(down);
+            world.start_group(down_group);
             controller.finish().await?;
         }
         world.settle().await;
@@ -248,28 +248,28 @@ async fn measure(client: &mut Client, shard: Shard) -> Result<Duration, Expectat
 fn stays_fast(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_09_other_shards_stay_fast", 3, &[G1, G2]), async |world| {
         let mut client = world.client();
-        let mut slowest = Duration::ZERO;
+        let mut max_latency = Duration::ZERO;
         client.write_all("a ").await?;
         for shard in 0..SHARDS {
-            slowest = slowest.max(measure(&mut client, shard).await?);
+            max_latency = max_latency.max(measure(&mut client, shard).await?);
         }
-        let limit = 2 * slowest + Duration::from_millis(100);
-        let controller = world.begin_without(G3, Change::Join(vec![G3])).await;
-        let unmoved = independent_of(&world, G3);
+        let limit = 2 * max_latency + Duration::from_millis(100);
+        let controller = world.start_with_group_down(G3, Change::Join(vec![G3])).await;
+        let unmoved_shards = unaffected_shards(&world, G3);
         // This client knows of the change, and works while it is stuck and while it is completed.
         let mut current_client = world.client_with(world.layout(), Duration::from_secs(5));
         for round in 0..6 {
-            for shard in unmoved.iter().copied() {
+            for shard in unmoved_shards.iter().copied() {
                 let elapsed = measure(&mut current_client, shard).await?;
                 if elapsed > limit {
                     let elapsed = elapsed.as_millis();
-                    let slowest = slowest.as_millis();
-                    return Err(unmet_design(
+                    let max_latency = max_latency.as_millis();
+                    return Err(design_violation(
                         format!(
                             "During a change, a write and a get on shard {shard}, which is not moving, took {elapsed} ms."
                         ),
                         format!(
-                            "They should not wait for the change. Before it, they took at most {slowest} ms."
+                            "They should not wait for the change. Before it, they took at most {max_latency} ms."
                         ),
                     ));
                 }
@@ -290,14 +290,14 @@ fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
         let mut client = world.client();
         client.write_all("a ").await?;
         let mut groups = world.groups();
-        for joining in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
-            world.join(joining).await?;
+        for joining_groups in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
+            world.join(joining_groups).await?;
         }
         world.sim.stream("leavers").shuffle(&mut groups);
-        for leaving in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
-            world.leave(leaving).await?;
+        for leaving_groups in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
+            world.leave(leaving_groups).await?;
             world.settle().await;
-            leaving.iter().for_each(|group| world.crash_group(*group));
+            leaving_groups.iter().for_each(|group| world.crash_group(*group));
         }
         client.finish().await
     })

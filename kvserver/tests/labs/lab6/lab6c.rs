@@ -53,7 +53,7 @@ pub(super) fn scenarios() -> Vec<Scenario> {
 }
 
 /// Lets a controller store its configuration, but nothing else.
-fn only_begin() -> Option<Quota> {
+fn config_only_quota() -> Option<Quota> {
     Some(Quota::from([(Lane::Layout, 1)]))
 }
 
@@ -79,7 +79,7 @@ fn unfinished_first(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6c_02_unfinished_first", 3, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
-        let first = world.start_controller(Task::Reconfigure(Change::Join(vec![G2])), only_begin());
+        let first = world.start_controller(Task::Reconfigure(Change::Join(vec![G2])), config_only_quota());
         world.wait_until(1_000, || world.layout().next.is_some()).await;
         first.crash();
         world.run_controller(Task::Reconfigure(Change::Join(vec![G3]))).await?;
@@ -107,9 +107,9 @@ fn superseded(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6c_05_superseded", 3, &[G1, G2]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
-        let first = world.start_controller(Task::Reconfigure(Change::Leave(vec![G2])), only_begin());
+        let first = world.start_controller(Task::Reconfigure(Change::Leave(vec![G2])), config_only_quota());
         world.wait_until(1_000, || world.layout().next.is_some()).await;
-        first.cut_off();
+        first.disconnect();
         world.run_controller(Task::TakeOver).await?;
         if world.sim.seed() % 2 == 1 {
             // The controller then never sees its own configuration as the current one.
@@ -132,7 +132,7 @@ fn partitions(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Ru
         for _ in 0..if is_lossy { 2 } else { 4 } {
             let first = world.start_controller(Task::Reconfigure(world.toggle(G2)), None);
             world.sleep_ms(rng.draw(0..=longest_ms)).await;
-            first.cut_off();
+            first.disconnect();
             let second = world.start_controller(Task::Reconfigure(world.toggle(G3)), None);
             world.sleep_ms(rng.draw(0..=3 * longest_ms)).await;
             first.reconnect();

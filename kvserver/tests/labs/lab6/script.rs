@@ -3,7 +3,7 @@
 //! A script begins with the line `shards`. The store has three groups of one server each, and g1 owns all shards. A
 //! controller sends a command or writes the layout only when the script says so. [`HELP`] lists the steps.
 
-use super::controllers::{Running, Task};
+use super::controllers::{RunningController, Task};
 use super::gate::{Lane, Quota};
 use super::world::{G1, Setup, World, simulate};
 use kvclient::protocol::KvCall;
@@ -81,8 +81,12 @@ pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
     };
     let steps = lines.skip(1).map(step).collect::<anyhow::Result<Vec<_>>>()?;
     // A script may end while controllers are running.
-    let setup =
-        Setup { servers_per_group: 1, snapshots: false, without: &["K2"], ..Setup::new("script", 3, &[G1]) };
+    let setup = Setup {
+        servers_per_group: 1,
+        snapshots: false,
+        exemptions: &["K2"],
+        ..Setup::new("script", 3, &[G1])
+    };
     let snapshots = steps.iter().any(|(_, step)| matches!(step, Step::Snapshot(_)));
     Ok(simulate(0, Setup { snapshots, ..setup }, async move |world| {
         let mut client = world.client_with(world.layout(), Duration::from_secs(2));
@@ -91,7 +95,7 @@ pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
             print(&world, format!("> {line}"));
             if let Step::Operation(call) = step {
                 client.try_run(call).await;
-            } else if !take(&world, &mut controllers, step).await? {
+            } else if !run_step(&world, &mut controllers, step).await? {
                 let expected = "A step should name a controller that is running, and one of its waiting messages. At \
                     least one group must remain.";
                 return Err(unmet(
@@ -115,18 +119,18 @@ pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
 }
 
 /// Takes a step. Returns whether it is possible.
-async fn take(
+async fn run_step(
     world: &World,
-    controllers: &mut Vec<Running>,
+    controllers: &mut Vec<RunningController>,
     step: Step,
 ) -> Result<bool, scenario::Expectation> {
     let find = |node| controllers.iter().position(|candidate| candidate.node() == node);
     match step {
         Step::Start(task) => {
-            let leaving =
+            let leave_changes =
                 controllers.iter().map(|candidate| &candidate.task).chain([&task]).filter_map(Task::change);
-            let leaving = leaving.filter(|change| matches!(change, Change::Leave(_)));
-            if leaving
+            let leave_changes = leave_changes.filter(|change| matches!(change, Change::Leave(_)));
+            if leave_changes
                 .fold(world.layout().latest().groups.clone(), |groups, change| change.apply(&groups))
                 .is_empty()
             {
@@ -135,7 +139,7 @@ async fn take(
             controllers.push(world.start_controller(task, Some(Quota::new())));
         }
         Step::Send(node, lane) => match find(node).map(|index| &controllers[index].gate) {
-            Some(gate) if gate.blocked().contains(&lane) => gate.admit(lane),
+            Some(gate) if gate.blocked_lanes().contains(&lane) => gate.admit(lane),
             _ => return Ok(false),
         },
         Step::Finish(node) => {
@@ -155,9 +159,9 @@ async fn take(
 }
 
 /// Lists the messages that the controllers are waiting to send.
-fn print_choices(world: &World, controllers: &[Running]) {
+fn print_choices(world: &World, controllers: &[RunningController]) {
     for controller in controllers {
-        for lane in controller.gate.blocked() {
+        for lane in controller.gate.blocked_lanes() {
             let name = if let Lane::Shard(shard) = lane { shard.to_string() } else { "layout".to_owned() };
             let step = format!("send {} {name}", controller.node());
             print(world, format!("{step:<16}{}", controller.gate.describe_blocked(lane)));

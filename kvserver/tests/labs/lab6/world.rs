@@ -2,8 +2,8 @@
 //!
 //! The configuration server is s1. The servers of group g2 are s21, s22 and s23.
 
-use super::gate::{Gate, Sent, Tap};
-use crate::check::unmet_design;
+use super::gate::{Gate, GatedWire, SentCommands};
+use crate::check::design_violation;
 use kvclient::protocol::SERVICE;
 use kvclient::shards::protocol::{GROUP_SERVICE, LAYOUT_SERVICE};
 use kvclient::shards::{ConfigStore, Directory, GroupId, Layout, Network, SHARDS, ShardConfig};
@@ -38,12 +38,12 @@ pub(super) struct Setup {
     /// The layout that is stored first.
     pub(super) layout: Layout,
     /// The configuration whose shards the groups start with.
-    pub(super) first: ShardConfig,
+    pub(super) initial_config: ShardConfig,
     pub(super) link: Link,
     /// Whether the servers take snapshots. Lab 6A runs without them.
     pub(super) snapshots: bool,
     /// The rules that do not apply.
-    pub(super) without: &'static [&'static str],
+    pub(super) exemptions: &'static [&'static str],
 }
 
 /// Returns a configuration in which each group owns a range of shards.
@@ -53,20 +53,20 @@ pub(super) fn config(number: u64, groups: &[GroupId]) -> ShardConfig {
 }
 
 impl Setup {
-    /// Creates a setup with a reliable network, in which `joined` share the shards.
-    pub(super) fn new(name: &'static str, groups: u8, joined: &[GroupId]) -> Setup {
-        let first = config(1, joined);
-        let layout = Layout::stable(&first);
+    /// Creates a setup with a reliable network, in which `initial_groups` share the shards.
+    pub(super) fn new(name: &'static str, groups: u8, initial_groups: &[GroupId]) -> Setup {
+        let initial_config = config(1, initial_groups);
+        let layout = Layout::stable(&initial_config);
         let snapshots = !name.starts_with("lab6a");
         Setup {
             name,
             groups,
             servers_per_group: 3,
             layout,
-            first,
+            initial_config,
             link: Link::reliable(),
             snapshots,
-            without: &[],
+            exemptions: &[],
         }
     }
 
@@ -90,7 +90,7 @@ impl Setup {
             scripted: Vec::new(),
             durability: Durability::Real,
         };
-        Setting { header, link: Link::reliable(), options: Options::default(), without: self.without }
+        Setting { header, link: Link::reliable(), options: Options::default(), without: self.exemptions }
     }
 }
 
@@ -115,7 +115,7 @@ pub(super) struct World {
     pub(super) sim: Sim,
     pub(super) observer: Rc<RefCell<Observer>>,
     /// Every command that a controller or a group has sent.
-    pub(super) sent: Sent,
+    pub(super) sent: SentCommands,
     setup: Rc<Setup>,
     directory: Rc<Directory>,
     store: ConfigServer,
@@ -134,7 +134,7 @@ impl World {
         let world = World {
             sim,
             observer,
-            sent: Sent::default(),
+            sent: SentCommands::default(),
             setup: Rc::new(setup),
             directory,
             store,
@@ -169,7 +169,13 @@ impl World {
             if service != GROUP_SERVICE && gate.is_none() {
                 return wire;
             }
-            Rc::new(Tap { wire, group: GroupId(to.0 / 10), service, sent: sent.clone(), gate: gate.clone() })
+            Rc::new(GatedWire {
+                wire,
+                group: GroupId(to.0 / 10),
+                service,
+                sent: sent.clone(),
+                gate: gate.clone(),
+            })
         };
         Network { host: self.sim.start(node), directory: self.directory.clone(), dial: Rc::new(dial) }
     }
@@ -196,8 +202,16 @@ impl World {
         let peers = self.servers(group).into_iter().filter(|to| *to != me).map(peer).collect();
         let config = Config::new(self.servers(group), Durability::Real);
         let limits = Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
-        let start =
-            || GroupServer::start(&network, (group, me), self.setup.first.clone(), peers, config, limits);
+        let start = || {
+            GroupServer::start(
+                &network,
+                (group, me),
+                self.setup.initial_config.clone(),
+                peers,
+                config,
+                limits,
+            )
+        };
         let server = self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
         let host = &network.host;
         let recorder = host.recorder().clone();
@@ -222,8 +236,8 @@ impl World {
 
     /// Returns the servers of a group that are running.
     pub(super) fn running(&self, group: GroupId) -> Vec<(Server, GroupServer)> {
-        let up = self.servers(group).into_iter().filter(|server| self.sim.is_up((*server).into()));
-        up.map(|server| (server, self.running.borrow()[&server].clone())).collect()
+        let live_servers = self.servers(group).into_iter().filter(|server| self.sim.is_up((*server).into()));
+        live_servers.map(|server| (server, self.running.borrow()[&server].clone())).collect()
     }
 
     pub(super) fn leader(&self, group: GroupId) -> Option<Server> {
@@ -271,9 +285,9 @@ impl World {
     pub(super) async fn restart_from_snapshots(&self, groups: &[GroupId]) -> ScenarioResult {
         for group in groups.iter().copied() {
             self.await_leader(group).await?;
-            let rafts = || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
-            let committed = rafts().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
-            let is_saved = || rafts().all(|server| server.raft().snapshot_index() >= committed);
+            let kv_servers = || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
+            let committed = kv_servers().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
+            let is_saved = || kv_servers().all(|server| server.raft().snapshot_index() >= committed);
             let mut client = self.raw_client();
             // Deleting a long key that does not exist makes the log grow, but not the data.
             let filler = kvclient::protocol::KvCall::Delete { key: "0".repeat(500) };
@@ -286,7 +300,7 @@ impl World {
             client.stop();
             if !self.wait_until(1_000, is_saved).await {
                 let message = format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
-                return Err(unmet_design(message, "Your lab 3B code should take one."));
+                return Err(design_violation(message, "Your lab 3B code should take one."));
             }
             self.crash_group(group);
             self.start_group(group);

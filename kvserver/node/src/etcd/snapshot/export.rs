@@ -128,7 +128,7 @@ impl ServerContext {
         let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
         let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
         let mut remaining_bytes = database.size();
-        let mut pieces = database.pieces();
+        let mut pieces = database.into_chunks();
         let mut hash = hmac_sha256::Hash::new();
         while remaining_bytes > 0 {
             let next_part = move || {

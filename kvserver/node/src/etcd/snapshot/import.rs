@@ -35,21 +35,21 @@ impl EtcdSnapshot {
     /// Returns an error if the file is truncated or corrupted, or is another program's bbolt database.
     pub fn read(file: &[u8], bump_revision: bool) -> io::Result<EtcdSnapshot> {
         let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
-        let corrupted = || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
+        let corruption_error = || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
         // A database's size is a multiple of its page size.
         let (content, checksum) = file.split_at(file.len() - file.len() % 512);
         let has_checksum = !checksum.is_empty();
         if has_checksum && (checksum.len() != CHECKSUM_BYTES || hmac_sha256::Hash::hash(content) != checksum)
         {
-            return Err(corrupted());
+            return Err(corruption_error());
         }
-        let database = Database::open(content).ok_or_else(corrupted)?;
-        if !database.has_bucket("key").ok_or_else(corrupted)? {
+        let database = Database::open(content).ok_or_else(corruption_error)?;
+        if !database.has_bucket("key").ok_or_else(corruption_error)? {
             return Err(invalid(
                 "this bbolt database is not from etcd. Create a snapshot with `etcdctl snapshot save`",
             ));
         }
-        let mut store = read_store(&database).ok_or_else(corrupted)?;
+        let mut store = read_store(&database).ok_or_else(corruption_error)?;
         if !bump_revision {
             store.set_metadata([(KEEP_REVISION.to_owned(), Bytes::default())].into());
         }
@@ -94,9 +94,15 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
         // An entry without a key only marks the revision.
         if !pair.key.is_empty() {
             let value = (!is_deletion).then(|| (&pair.value).into());
-            let created = pair.create_revision;
-            let version =
-                Version { modified, order, value, created, version: pair.version, lease: pair.lease };
+            let create_revision = pair.create_revision;
+            let version = Version {
+                modified,
+                order,
+                value,
+                created: create_revision,
+                version: pair.version,
+                lease: pair.lease,
+            };
             keys.entry((&pair.key).into()).or_default().push(version);
         }
     }

@@ -36,18 +36,18 @@ struct Process {
 struct Observer {
     start: Option<(u32, u64)>,
     /// The index of the accepted process.
-    accepted: usize,
+    accepted_process: usize,
     /// The log entries acknowledged to this server.
     confirmed: Vec<u8>,
     /// How many of those entries have been reported as durable.
-    durable: usize,
+    durable_count: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
     processes: Vec<Process>,
-    others: [Observer; 2],
-    written: u8,
+    observers: [Observer; 2],
+    write_count: u8,
 }
 
 impl Process {
@@ -74,18 +74,18 @@ impl World {
     /// Returns the decision of server `observer` about a process.
     fn decide(&self, process: usize, observer: usize) -> RefusalAction {
         let candidate = &self.processes[process];
-        let other = &self.others[observer];
+        let other = &self.observers[observer];
         let Some((start, nonce)) = other.start else { return RefusalAction::None };
         let known = KnownServer {
             identity: DiskIdentity { disk: 1, start, nonce },
             address: None,
-            confirmed: other.durable as Index,
+            confirmed: other.durable_count as Index,
         };
         match known.compare(candidate.identity(), Some(&candidate.history())) {
             Err(_) => RefusalAction::Outdated,
             Ok(StartStatus::Same) => RefusalAction::None,
             Ok(StartStatus::Restarted) => {
-                self.probe(other.accepted, observer).action_for(candidate.identity())
+                self.probe(other.accepted_process, observer).action_for(candidate.identity())
             }
         }
     }
@@ -105,23 +105,23 @@ impl World {
         let candidate = &self.processes[process];
         let reachable: Vec<usize> = (0..2).filter(|observer| candidate.links[*observer]).collect();
         let is_participating = |other: &Process| other.phase == Phase::Member;
-        let rivals = self
+        let competitors = self
             .processes
             .iter()
             .enumerate()
             .filter(|(index, other)| *index != process && is_participating(other));
-        let is_hidden = |(index, rival): (usize, &Process)| {
+        let is_hidden = |(index, competitor): (usize, &Process)| {
             !reachable.iter().any(|observer| {
-                rival.links[*observer]
-                    && self.others[*observer].accepted == index
-                    && self.others[*observer].start.is_some()
+                competitor.links[*observer]
+                    && self.observers[*observer].accepted_process == index
+                    && self.observers[*observer].start.is_some()
             })
         };
-        rivals.into_iter().any(is_hidden)
-            || self.others.iter().zip(candidate.links).any(|(other, reachable)| {
+        competitors.into_iter().any(is_hidden)
+            || self.observers.iter().zip(candidate.links).any(|(other, reachable)| {
                 // The disk was cloned during the last accepted run, and no server knows of any entries after that.
                 let is_same_run = other.start.is_some_and(|start| candidate.starts.contains(&start));
-                let is_unreported = is_same_run && other.durable <= candidate.log.len();
+                let is_unreported = is_same_run && other.durable_count <= candidate.log.len();
                 (!reachable || is_unreported) && !candidate.log.starts_with(&other.confirmed)
             })
     }
@@ -175,9 +175,9 @@ impl World {
                 continue;
             }
             if matches!(process.phase, Phase::Checking | Phase::Returning) && !self.is_undecidable(index) {
-                change(&|world| world.ask_to_rejoin(index));
+                change(&|world| world.request_rejoin(index));
             }
-            if process.phase == Phase::Member && self.written < MAX_ENTRIES {
+            if process.phase == Phase::Member && self.write_count < MAX_ENTRIES {
                 for observer in (0..2).filter(|observer| process.links[*observer]) {
                     change(&|world| world.write(index, observer, false));
                     change(&|world| world.write(index, observer, true));
@@ -188,7 +188,7 @@ impl World {
     }
 
     /// Makes a process ask every reachable server whether it may rejoin, and then have them record its start.
-    fn ask_to_rejoin(&mut self, index: usize) {
+    fn request_rejoin(&mut self, index: usize) {
         let reachable: Vec<usize> =
             (0..2).filter(|observer| self.processes[index].links[*observer]).collect();
         let actions: Vec<RefusalAction> =
@@ -209,17 +209,17 @@ impl World {
     /// Makes another server record a process's start.
     fn accept(&mut self, index: usize, observer: usize) {
         let process = &self.processes[index];
-        let state = &self.others[observer];
+        let state = &self.observers[observer];
         assert!(
             process.log.starts_with(&state.confirmed),
             "{index} has lost an acknowledged entry: {self:?}"
         );
         let displaced = state.start.is_some()
-            && state.accepted != index
-            && self.probe(state.accepted, observer) != ProbeResult::NotRunning;
+            && state.accepted_process != index
+            && self.probe(state.accepted_process, observer) != ProbeResult::NotRunning;
         assert!(!displaced, "{index} has replaced a running server: {self:?}");
         let start = process.starts.last().copied();
-        self.others[observer] = Observer { start, accepted: index, ..state.clone() };
+        self.observers[observer] = Observer { start, accepted_process: index, ..state.clone() };
     }
 
     /// Makes a participating process acknowledge an entry to another server.
@@ -230,12 +230,12 @@ impl World {
             "{index} was participating but is now refused: {self:?}"
         );
         self.accept(index, observer);
-        self.written += 1;
-        self.processes[index].log.push(self.written);
-        let other = &mut self.others[observer];
+        self.write_count += 1;
+        self.processes[index].log.push(self.write_count);
+        let other = &mut self.observers[observer];
         other.confirmed.clone_from(&self.processes[index].log);
         if is_reported {
-            other.durable = other.confirmed.len();
+            other.durable_count = other.confirmed.len();
         }
     }
 }
@@ -250,8 +250,9 @@ fn explore(processes: usize, steps: usize) {
         start_length: 0,
         links: [true; 2],
     };
-    let observer = Observer { start: Some((1, 0)), accepted: 0, confirmed: Vec::new(), durable: 0 };
-    let first = World { processes: vec![original], others: [observer.clone(), observer], written: 0 };
+    let observer =
+        Observer { start: Some((1, 0)), accepted_process: 0, confirmed: Vec::new(), durable_count: 0 };
+    let first = World { processes: vec![original], observers: [observer.clone(), observer], write_count: 0 };
     let mut seen = HashSet::from([first.clone()]);
     let mut frontier = vec![first];
     let mut outcomes = BTreeSet::new();

@@ -27,14 +27,14 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The numbers of the requests to propose.
 pub(super) type Queue = mpsc::UnboundedSender<u64>;
 
-type Proposed = Result<(Index, Term), NotAccepted>;
+type ProposalResult = Result<(Index, Term), NotAccepted>;
 
 /// A request that this server has accepted but not answered.
 pub(super) struct Waiter<A> {
     outcome: oneshot::Sender<Outcome<A>>,
     entry: Vec<u8>,
     /// The result of the last attempt; `None` while one is queued or in flight.
-    proposed: Option<Proposed>,
+    last_result: Option<ProposalResult>,
     may_be_applied: bool,
     accept_by: Duration,
     deadline: Duration,
@@ -48,7 +48,7 @@ impl<A> Waiter<A> {
 
     /// Returns when the request fails if nothing happens, and with which error.
     fn deadline(&self) -> (Duration, RequestError) {
-        if self.may_be_applied || self.proposed.is_none() {
+        if self.may_be_applied || self.last_result.is_none() {
             (self.deadline, RequestError::Unknown)
         } else {
             (self.accept_by, RequestError::NoLeader)
@@ -58,7 +58,7 @@ impl<A> Waiter<A> {
     /// Whether the request must be proposed again. As long as the term does not change, an accepted entry will be
     /// committed.
     fn needs_retry(&self, current_term: Term) -> bool {
-        self.proposed.is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current_term))
+        self.last_result.is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current_term))
     }
 }
 
@@ -70,7 +70,7 @@ struct Registration<'a, M: Machine> {
 
 impl<M: Machine> Drop for Registration<'_, M> {
     fn drop(&mut self) {
-        self.replica.state.borrow_mut().waiting.remove(&self.number);
+        self.replica.state.borrow_mut().waiters.remove(&self.number);
     }
 }
 
@@ -79,7 +79,7 @@ struct StopGuard<M: Machine>(Replica<M>);
 
 impl<M: Machine> Drop for StopGuard<M> {
     fn drop(&mut self) {
-        self.0.state.borrow_mut().waiting.clear();
+        self.0.state.borrow_mut().waiters.clear();
     }
 }
 
@@ -96,12 +96,12 @@ impl<M: Machine> Replica<M> {
             let state = &mut *self.state.borrow_mut();
             state.last_number += 1;
             let number = state.last_number;
-            let answered_below = state.waiting.keys().next().copied().unwrap_or(number);
+            let answered_below = state.waiters.keys().next().copied().unwrap_or(number);
             let id = RequestId { server: self.me.0, start: state.start, number, answered_below };
             let entry = encode_entry(&id, command);
             let waiter =
-                Waiter { outcome, entry, proposed: None, may_be_applied: false, accept_by, deadline };
-            state.waiting.insert(number, waiter);
+                Waiter { outcome, entry, last_result: None, may_be_applied: false, accept_by, deadline };
+            state.waiters.insert(number, waiter);
             Registration { replica: self, number }
         };
         // Sending fails if the server has stopped.
@@ -130,7 +130,7 @@ impl<M: Machine> Replica<M> {
                     moved.set(self.raft().moved());
                 }
                 if has_moved || alarm.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready()) {
-                    (alarm, due) = (None, self.review());
+                    (alarm, due) = (None, self.check_pending_requests());
                 }
                 while let Poll::Ready(Some(first)) = queued.poll_recv(cx) {
                     let numbers = std::iter::once(first).chain(std::iter::from_fn(|| queued.try_recv().ok()));
@@ -155,7 +155,7 @@ impl<M: Machine> Replica<M> {
         let state = self.state.borrow();
         let mut batch = (Vec::new(), Vec::new());
         let mut bytes = 0;
-        for (number, waiter) in numbers.filter_map(|number| Some((number, state.waiting.get(&number)?))) {
+        for (number, waiter) in numbers.filter_map(|number| Some((number, state.waiters.get(&number)?))) {
             *due = waiter.deadline.min(*due);
             batch.extend([(number, waiter.entry.clone())]);
             bytes += waiter.entry.len();
@@ -167,14 +167,14 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Stores the results of an attempt. Returns when these requests must be reviewed.
-    fn record_results(&self, numbers: Vec<u64>, results: Vec<Proposed>) -> Duration {
+    fn record_results(&self, numbers: Vec<u64>, results: Vec<ProposalResult>) -> Duration {
         let state = &mut *self.state.borrow_mut();
         let term = self.raft().state().term;
         let mut due = Duration::MAX;
         let results = results.into_iter().chain(std::iter::repeat(Err(NotAccepted::Unknown)));
         for (number, proposed) in numbers.into_iter().zip(results) {
-            let Some(waiter) = state.waiting.get_mut(&number) else { continue };
-            waiter.proposed = Some(proposed);
+            let Some(waiter) = state.waiters.get_mut(&number) else { continue };
+            waiter.last_result = Some(proposed);
             waiter.may_be_applied |= !matches!(proposed, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
             if proposed == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
@@ -187,31 +187,33 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Ends the requests whose time is up, and queues those that need another attempt. Returns the next deadline.
-    fn review(&self) -> Duration {
+    fn check_pending_requests(&self) -> Duration {
         let state = &mut *self.state.borrow_mut();
         let term = self.raft().state().term;
         let now = self.host.now();
         let mut due = Duration::MAX;
-        let mut overdue = Vec::new();
-        for (number, waiter) in &mut state.waiting {
+        let mut overdue_requests = Vec::new();
+        for (number, waiter) in &mut state.waiters {
             let (deadline, error) = waiter.deadline();
             if deadline <= now {
-                overdue.push((*number, error));
+                overdue_requests.push((*number, error));
                 continue;
             }
             if waiter.needs_retry(term) {
-                waiter.proposed = None;
+                waiter.last_result = None;
                 // Cannot fail, because the caller holds the receiver.
                 let _ = self.proposals.send(*number);
             }
             due = due.min(waiter.deadline);
         }
-        overdue.into_iter().for_each(|(number, error)| state.complete(number, Outcome::Failed(error)));
+        overdue_requests
+            .into_iter()
+            .for_each(|(number, error)| state.complete(number, Outcome::Failed(error)));
         due
     }
 
     /// Asks the leader to append these entries. A result that is missing is unknown.
-    async fn propose(&self, entries: Vec<Vec<u8>>) -> Vec<Proposed> {
+    async fn propose(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
         match self.leader() {
             _ if entries.is_empty() => Vec::new(),
             Ok(None) => self.append(entries).await,
@@ -228,7 +230,7 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Appends entries to the log if this server is the leader.
-    pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<Proposed> {
+    pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
         let has_space = self.has_space.get().filter(|_| self.raft().get_state().1);
         let refusal = |entry: &Vec<u8>| {
             let (_, command) = decode_entry(entry)?;

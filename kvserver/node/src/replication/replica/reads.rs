@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 pub(super) struct Read {
     deadline: Duration,
     /// Dropping it makes the read fail.
-    release: oneshot::Sender<ConfirmedBy>,
+    result_sender: oneshot::Sender<ConfirmedBy>,
 }
 
 /// The leader that confirmed a read.
@@ -45,9 +45,9 @@ impl<M: Machine> Replica<M> {
         &self,
         deadline: Duration,
     ) -> Result<ConfirmedBy, RequestError> {
-        let (release, receiver) = oneshot::channel();
+        let (result_sender, receiver) = oneshot::channel();
         // Sending fails if the server has stopped.
-        self.reads.send(Read { deadline, release }).map_err(|_| RequestError::NoLeader)?;
+        self.reads.send(Read { deadline, result_sender }).map_err(|_| RequestError::NoLeader)?;
         receiver.await.map_err(|_| RequestError::NoLeader)
     }
 
@@ -62,15 +62,15 @@ impl<M: Machine> Replica<M> {
                 continue;
             };
             // A leader that has been replaced may never respond.
-            let interrupted = select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
+            let interruption = select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
             if let Either::Left((Some(confirmed_by), _)) =
-                select(pin!(self.confirm_batch()), interrupted).await
+                select(pin!(self.confirm_batch()), interruption).await
             {
                 // Sending fails if the reader has given up.
-                batch.drain(..).for_each(|read| _ = read.release.send(confirmed_by));
+                batch.drain(..).for_each(|read| _ = read.result_sender.send(confirmed_by));
             } else {
                 let now = self.host.now();
-                batch.retain(|read| read.deadline > now && !read.release.is_closed());
+                batch.retain(|read| read.deadline > now && !read.result_sender.is_closed());
             }
         }
     }

@@ -67,9 +67,9 @@ struct ServerPair {
     addresses: [SocketAddr; 2],
     clients: [Client; 2],
     /// The other servers of our cluster, in the order of their turns.
-    others: VecDeque<(SocketAddr, Client)>,
+    other_servers: VecDeque<(SocketAddr, Client)>,
     watch_streams: Vec<watches::StreamPair>,
-    compared: usize,
+    compared_count: usize,
     /// The revision that was current at the last compaction.
     last_compaction: i64,
     /// The token for each server, if the current caller has logged in.
@@ -90,16 +90,17 @@ fn normalize(mut response: Value) -> Value {
 
 /// Whether a put may preserve the value or lease of a key after an earlier operation has deleted all keys from some key
 /// on. etcd accepts such a transaction, and panics while executing it.
-fn may_crash_etcd<'a>(txn: &'a TxnRequest, deleted_from: &mut Vec<&'a [u8]>) -> bool {
+fn may_crash_etcd<'a>(txn: &'a TxnRequest, deletion_starts: &mut Vec<&'a [u8]>) -> bool {
     txn.success.iter().chain(&txn.failure).any(|operation| {
-        let unbounded = operation.request_delete_range.iter().filter(|delete| *delete.range_end == [0]);
-        deleted_from.extend(unbounded.map(|delete| &*delete.key));
-        let is_deleted = |put: &PutRequest| deleted_from.iter().any(|from| *from <= &*put.key);
+        let unbounded_deletes =
+            operation.request_delete_range.iter().filter(|delete| *delete.range_end == [0]);
+        deletion_starts.extend(unbounded_deletes.map(|delete| &*delete.key));
+        let is_deleted = |put: &PutRequest| deletion_starts.iter().any(|from| *from <= &*put.key);
         operation
             .request_put
             .as_ref()
             .is_some_and(|put| (put.ignore_value || put.ignore_lease) && is_deleted(put))
-            || operation.request_txn.as_ref().is_some_and(|nested| may_crash_etcd(nested, deleted_from))
+            || operation.request_txn.as_ref().is_some_and(|nested| may_crash_etcd(nested, deletion_starts))
     })
 }
 
@@ -129,18 +130,18 @@ fn is_serializable(txn: &TxnRequest) -> bool {
 
 impl ServerPair {
     async fn connect(ours: &Cluster, etcd: &Etcd) -> ServerPair {
-        let mut others = VecDeque::new();
+        let mut other_servers = VecDeque::new();
         for address in ours.members.keys().map(|server| ours.etcd_address(server.0)) {
             testkit::wait_until("a leader", || json(address, "lease/leases", &LeaseLeasesRequest {}).is_ok());
-            others.push_back((address, Client::connect(address).await));
+            other_servers.push_back((address, Client::connect(address).await));
         }
-        let (address, client) = others.pop_front().expect("there is a server");
+        let (address, client) = other_servers.pop_front().expect("there is a server");
         ServerPair {
             addresses: [address, etcd.address],
             clients: [client, Client::connect(etcd.address).await],
-            others,
+            other_servers,
             watch_streams: Vec::new(),
-            compared: 0,
+            compared_count: 0,
             last_compaction: 0,
             tokens: None,
             last_error: None,
@@ -149,27 +150,27 @@ impl ServerPair {
 
     /// Switches to the next of our servers.
     fn rotate(&mut self) {
-        let Some((address, client)) = self.others.front_mut() else { return };
+        let Some((address, client)) = self.other_servers.front_mut() else { return };
         std::mem::swap(address, &mut self.addresses[0]);
         std::mem::swap(client, &mut self.clients[0]);
-        self.others.rotate_left(1);
+        self.other_servers.rotate_left(1);
     }
 
     /// Compares all keys, and returns the revision. Afterwards, even a stale read from our current server is up to date.
     async fn compare_keys(&mut self) -> i64 {
         let all_keys =
             RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
-        self.ask::<RangeResponse>("etcdserverpb.KV/Range", &all_keys).await
+        self.compare_grpc::<RangeResponse>("etcdserverpb.KV/Range", &all_keys).await
     }
 
     async fn catch_up_if(&mut self, may_be_stale: bool) {
-        if may_be_stale && !self.others.is_empty() {
+        if may_be_stale && !self.other_servers.is_empty() {
             self.compare_keys().await;
         }
     }
 
     /// Sends a gRPC request to both servers and checks that the responses are equal.
-    async fn ask<A>(&mut self, method: &str, request: &(impl Message + Debug)) -> i64
+    async fn compare_grpc<A>(&mut self, method: &str, request: &(impl Message + Debug)) -> i64
     where
         A: Message + Default + Debug + Serialize,
     {
@@ -185,35 +186,35 @@ impl ServerPair {
         let theirs = value(theirs.await);
         assert_eq!(ours, theirs, "{method} {request:?}");
         self.last_error = ours.clone().err();
-        self.compared += 1;
+        self.compared_count += 1;
         let revision = ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
-    fn ask_json(&mut self, path: &str, request: &impl Serialize) -> i64 {
+    fn compare_json(&mut self, path: &str, request: &impl Serialize) -> i64 {
         let [ours, theirs] = [0, 1].map(|side| {
             let token = self.tokens.as_ref().map(|tokens| tokens[side].as_str());
             json_with(self.addresses[side], path, token, request).map(normalize)
         });
         self.last_error = ours.clone().err();
         assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(request).expect("the JSON is valid"));
-        self.compared += 1;
+        self.compared_count += 1;
         let revision = ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
     /// Sends one random request. Returns the revision, if there is one.
     async fn step(&mut self, rng: &mut Rng, last: i64, as_json: bool, may_compact: bool) -> i64 {
-        macro_rules! ask {
-            ($method:literal, $path:literal, $answer:ty, $question:expr) => {{
-                let question = $question;
-                if self.tokens.is_some() && has_inverted_range(&serde_json::json!(question)) {
+        macro_rules! compare {
+            ($method:literal, $path:literal, $answer:ty, $message:expr) => {{
+                let message = $message;
+                if self.tokens.is_some() && has_inverted_range(&serde_json::json!(message)) {
                     self.last_error = Some(CallError::default());
                     0
                 } else if as_json {
-                    self.ask_json($path, &question)
+                    self.compare_json($path, &message)
                 } else {
-                    self.ask::<$answer>(concat!("etcdserverpb.", $method), &question).await
+                    self.compare_grpc::<$answer>(concat!("etcdserverpb.", $method), &message).await
                 }
             }};
         }
@@ -229,51 +230,53 @@ impl ServerPair {
                 // etcd accepts revision 0 on a new store, which the manual lists as a difference.
                 let revision = Some(rng.i64(0..=last + 1)).filter(|revision| *revision > 0).unwrap_or(-1);
                 let request = CompactionRequest { revision, physical: true };
-                ask!("KV/Compact", "kv/compaction", CompactionResponse, request)
+                compare!("KV/Compact", "kv/compaction", CompactionResponse, request)
             }
             0..6 => {
                 let ttl = if rng.bool() { 9_000_000_001 } else { rng.i64(10_000..20_000) };
                 let request = LeaseGrantRequest { TTL: ttl, ID: random::lease(rng) };
-                ask!("Lease/LeaseGrant", "lease/grant", LeaseGrantResponse, request)
+                compare!("Lease/LeaseGrant", "lease/grant", LeaseGrantResponse, request)
             }
             6..9 => {
                 let request =
                     LeaseRevokeRequest { ID: if rng.u8(..8) == 0 { 0 } else { random::lease(rng) } };
-                ask!("Lease/LeaseRevoke", "lease/revoke", LeaseRevokeResponse, request)
+                compare!("Lease/LeaseRevoke", "lease/revoke", LeaseRevokeResponse, request)
             }
             // Right after a compaction, etcd responds with the hash from before it.
             9 if last > self.last_compaction => {
                 self.catch_up_if(true).await;
                 let request = HashKVRequest { revision: 0 };
-                ask!("Maintenance/HashKV", "maintenance/hashkv", HashKVResponse, request)
+                compare!("Maintenance/HashKV", "maintenance/hashkv", HashKVResponse, request)
             }
-            9..12 => ask!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {}),
+            9..12 => {
+                compare!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {})
+            }
             12..40 => {
                 let range = random::range(rng, last);
                 self.catch_up_if(range.serializable).await;
-                ask!("KV/Range", "kv/range", RangeResponse, range)
+                compare!("KV/Range", "kv/range", RangeResponse, range)
             }
-            40..55 => ask!("KV/Put", "kv/put", PutResponse, random::put(rng)),
-            55..65 => ask!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(rng)),
+            40..55 => compare!("KV/Put", "kv/put", PutResponse, random::put(rng)),
+            55..65 => compare!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(rng)),
             _ => {
                 let txn = std::iter::repeat_with(|| random::txn(rng, last, 0))
                     .find(|txn| !may_crash_etcd(txn, &mut Vec::new()));
                 let txn = txn.expect("the iterator is endless");
                 self.catch_up_if(is_serializable(&txn)).await;
-                ask!("KV/Txn", "kv/txn", TxnResponse, txn)
+                compare!("KV/Txn", "kv/txn", TxnResponse, txn)
             }
         }
     }
 
     /// Sends one random request about users and roles.
     async fn manage_users(&mut self, rng: &mut Rng, as_json: bool) {
-        macro_rules! ask {
-            ($method:literal, $path:literal, $answer:ty, $question:expr) => {{
-                let question = $question;
+        macro_rules! compare {
+            ($method:literal, $path:literal, $answer:ty, $message:expr) => {{
+                let message = $message;
                 if as_json {
-                    self.ask_json(concat!("auth/", $path), &question)
+                    self.compare_json(concat!("auth/", $path), &message)
                 } else {
-                    self.ask::<$answer>(concat!("etcdserverpb.Auth/", $method), &question).await
+                    self.compare_grpc::<$answer>(concat!("etcdserverpb.Auth/", $method), &message).await
                 }
             }};
         }
@@ -288,41 +291,43 @@ impl ServerPair {
             0..3 => {
                 let options = Some(UserAddOptions { no_password: rng.u8(..8) == 0 });
                 let name = if rng.u8(..10) == 0 { String::new() } else { name };
-                ask!("UserAdd", "user/add", AuthResponse, AuthUserAddRequest { name, password, options })
+                compare!("UserAdd", "user/add", AuthResponse, AuthUserAddRequest { name, password, options })
             }
-            3 => ask!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other }),
+            3 => compare!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other }),
             4 => {
                 let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
-                ask!("UserChangePassword", "user/changepw", AuthResponse, request)
+                compare!("UserChangePassword", "user/changepw", AuthResponse, request)
             }
-            5..8 => ask!("AuthEnable", "enable", AuthResponse, AuthRequest {}),
-            8 if rng.bool() => ask!("AuthDisable", "disable", AuthResponse, AuthRequest {}),
-            8..12 => ask!("AuthStatus", "status", AuthStatusResponse, AuthRequest {}),
+            5..8 => compare!("AuthEnable", "enable", AuthResponse, AuthRequest {}),
+            8 if rng.bool() => compare!("AuthDisable", "disable", AuthResponse, AuthRequest {}),
+            8..12 => compare!("AuthStatus", "status", AuthStatusResponse, AuthRequest {}),
             12..22 => {
                 let request = AuthUserGrantRoleRequest { user: name, role };
-                ask!("UserGrantRole", "user/grant", AuthResponse, request)
+                compare!("UserGrantRole", "user/grant", AuthResponse, request)
             }
             22..28 => {
                 let request = AuthUserRevokeRoleRequest { name: other, role };
-                ask!("UserRevokeRole", "user/revoke", AuthResponse, request)
+                compare!("UserRevokeRole", "user/revoke", AuthResponse, request)
             }
-            28..36 => ask!("RoleAdd", "role/add", AuthResponse, AuthNameRequest { name: role }),
-            36 if role != "root" => ask!("RoleDelete", "role/delete", AuthResponse, AuthRoleRequest { role }),
+            28..36 => compare!("RoleAdd", "role/add", AuthResponse, AuthNameRequest { name: role }),
+            36 if role != "root" => {
+                compare!("RoleDelete", "role/delete", AuthResponse, AuthRoleRequest { role })
+            }
             36..62 => {
                 let request = AuthRoleGrantPermissionRequest {
                     name: role,
                     perm: (rng.u8(..20) > 0).then_some(permission),
                 };
-                ask!("RoleGrantPermission", "role/grant", AuthResponse, request)
+                compare!("RoleGrantPermission", "role/grant", AuthResponse, request)
             }
             62..76 => {
                 let request = AuthRoleRevokePermissionRequest { role, key, range_end };
-                ask!("RoleRevokePermission", "role/revoke", AuthResponse, request)
+                compare!("RoleRevokePermission", "role/revoke", AuthResponse, request)
             }
-            76..84 => ask!("UserGet", "user/get", AuthRolesResponse, AuthNameRequest { name }),
-            84..94 => ask!("RoleGet", "role/get", AuthRoleGetResponse, AuthRoleRequest { role }),
-            94..97 => ask!("UserList", "user/list", AuthUsersResponse, AuthRequest {}),
-            _ => ask!("RoleList", "role/list", AuthRolesResponse, AuthRequest {}),
+            76..84 => compare!("UserGet", "user/get", AuthRolesResponse, AuthNameRequest { name }),
+            84..94 => compare!("RoleGet", "role/get", AuthRoleGetResponse, AuthRoleRequest { role }),
+            94..97 => compare!("UserList", "user/list", AuthUsersResponse, AuthRequest {}),
+            _ => compare!("RoleList", "role/list", AuthRolesResponse, AuthRequest {}),
         };
     }
 
@@ -370,10 +375,10 @@ async fn compare_responses(servers: &Cluster, etcd: &Etcd, seed: u64) {
         }
     }
     pair.compare_watches().await;
-    let events: usize = pair.watch_streams.iter().map(|streams| streams.compared).sum();
+    let events: usize = pair.watch_streams.iter().map(|streams| streams.compared_count).sum();
     println!(
         "seed {seed}: {} requests and {events} events were compared, up to revision {last}",
-        pair.compared
+        pair.compared_count
     );
     assert!(events > 1_000);
 }
@@ -389,7 +394,7 @@ fn permissions_match_etcd() {
         let mut pair = ServerPair::connect(&server, &etcd).await;
         let mut tokens = USERS.map(|_| None);
         let mut last = 1;
-        let mut denied = 0;
+        let mut denied_count = 0;
         let mut allowed = 0;
         for _ in 0..REQUESTS {
             let is_admin_step = rng.u8(..5) == 0;
@@ -410,16 +415,16 @@ fn permissions_match_etcd() {
             }
             match &pair.last_error {
                 Some((16, _)) => tokens[user] = None,
-                Some((7, _)) => denied += 1,
+                Some((7, _)) => denied_count += 1,
                 None if user > 0 && pair.tokens.is_some() => allowed += 1,
                 _ => {}
             }
         }
         println!(
-            "{} requests were compared; of the ordinary users', {allowed} succeeded and {denied} were denied",
-            pair.compared
+            "{} requests were compared; of the ordinary users', {allowed} succeeded and {denied_count} were denied",
+            pair.compared_count
         );
-        assert!(allowed > REQUESTS / 20 && denied > REQUESTS / 20);
+        assert!(allowed > REQUESTS / 20 && denied_count > REQUESTS / 20);
     };
     labrpc::real::run(compare).expect("the runtime starts");
 }

@@ -119,7 +119,11 @@ pub(crate) fn txn(rng: &mut Rng, last: i64, depth: u8) -> TxnRequest {
 /// Returns a permission whose first key determines its end. With several that start at the same key, etcd may keep an
 /// old one next to its replacement.
 pub(crate) fn permission(rng: &mut Rng) -> Permission {
-    const ENDS: [&[u8]; KEYS.len()] = [b"", b"ab", b"b", b"\xff", b"a", b"\0", b""];
+    const RANGE_ENDS: [&[u8]; KEYS.len()] = [b"", b"ab", b"b", b"\xff", b"a", b"\0", b""];
     let index = rng.usize(..KEYS.len());
-    Permission { permType: rng.i32(0..5).min(2), key: KEYS[index].into(), range_end: ENDS[index].into() }
+    Permission {
+        permType: rng.i32(0..5).min(2),
+        key: KEYS[index].into(),
+        range_end: RANGE_ENDS[index].into(),
+    }
 }

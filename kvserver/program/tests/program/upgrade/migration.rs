@@ -34,12 +34,12 @@ fn upgrade_and_finalize(cluster: &mut MixedCluster, victim: u8, delay: Duration)
     cluster.switch_version(2, New);
     kv.retry("cluster may-stop s1");
     thread::scope(|scope| {
-        let finalizing = scope.spawn(|| kv.retry("cluster finalize-upgrade"));
+        let finalize_thread = scope.spawn(|| kv.retry("cluster finalize-upgrade"));
         thread::sleep(delay);
         cluster.servers.kill(victim);
         thread::sleep(delay);
         cluster.run(victim, New);
-        finalizing.join().expect("the upgrade is finalized");
+        finalize_thread.join().expect("the upgrade is finalized");
     });
     // Every server runs the store.
     for server in 1..=3 {

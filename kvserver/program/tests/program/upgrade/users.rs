@@ -9,13 +9,13 @@ use std::process::Command;
 fn assert_permissions(kv: &Kv) {
     kv.retry("--user bob put web/b 2");
     assert!(kv.run("--user bob put other 2").1.contains("permission denied"));
-    let as_ann = |password: &str, command: &str| {
+    let run_as_user = |password: &str, command: &str| {
         let output = kv.command(&format!("--user ann {command}")).env("KV_PASSWORD", password).output();
         output.expect("kv starts").status.code()
     };
-    assert_eq!(as_ann("ann-secret", "get web/b"), Some(0));
-    assert_eq!(as_ann("ann-secret", "get other"), Some(2));
-    assert_eq!(as_ann("a-wrong-password", "get web/b"), Some(2));
+    assert_eq!(run_as_user("ann-secret", "get web/b"), Some(0));
+    assert_eq!(run_as_user("ann-secret", "get other"), Some(2));
+    assert_eq!(run_as_user("a-wrong-password", "get web/b"), Some(2));
 }
 
 #[test]

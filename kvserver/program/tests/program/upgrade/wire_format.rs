@@ -23,7 +23,7 @@ use std::fmt::Debug;
 
 /// The messages as encoded by the build at commit 780dd1a, each as a name and its bytes. That build is deployed, so
 /// existing lines must never change. Later releases add lines.
-const RELEASED: &str = include_str!("released.txt");
+const RELEASED_ENCODINGS: &str = include_str!("released.txt");
 
 /// The current messages: the name, the bytes, and a readable form.
 #[derive(Default)]
@@ -254,10 +254,11 @@ fn message_encoding_matches_the_released_version() {
     key_value(&mut encoded);
     node(&mut encoded);
     raft(&mut encoded);
-    let released: BTreeMap<&str, &str> = RELEASED.lines().filter_map(|line| line.split_once(' ')).collect();
+    let released_encodings: BTreeMap<&str, &str> =
+        RELEASED_ENCODINGS.lines().filter_map(|line| line.split_once(' ')).collect();
     let mut problems = Vec::new();
     for (name, current, message) in &encoded.0 {
-        match released.get(name.as_str()) {
+        match released_encodings.get(name.as_str()) {
             Some(expected) if expected == current => {}
             Some(expected) => problems.push(format!(
                 "{name} is encoded differently than in released programs, so servers of both versions could \
@@ -269,5 +270,5 @@ fn message_encoding_matches_the_released_version() {
         }
     }
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
-    assert_eq!(encoded.0.len(), released.len(), "some released messages are no longer tested");
+    assert_eq!(encoded.0.len(), released_encodings.len(), "some released messages are no longer tested");
 }

@@ -101,7 +101,7 @@ async fn a_lagging_server_receives_a_snapshot(servers: &Servers) {
 async fn a_lagging_server_receives_entries_that_were_replayed_at_startup(servers: &Servers) {
     const KEYS: usize = 300;
     // The judge cannot tell what is on the disk of a server that starts from a snapshot without a file.
-    servers.stop_judging();
+    servers.disable_judge();
     servers.start().await;
     servers.stop(3).await;
     let mut client = servers.client().await;
@@ -157,7 +157,7 @@ async fn a_server_with_a_wiped_disk_is_refused(servers: &Servers) {
 }
 
 async fn a_server_with_an_older_copy_of_its_disk_is_refused(servers: &Servers) {
-    assert_excluded_with(servers, |older| older).await;
+    assert_excluded_with(servers, |old_image| old_image).await;
 }
 
 async fn a_data_directory_keeps_its_initial_members(servers: &Servers) {
@@ -167,18 +167,18 @@ async fn a_data_directory_keeps_its_initial_members(servers: &Servers) {
     assert_eq!(status.members.iter().map(|member| member.server.0).collect::<Vec<_>>(), [1, 2, 3]);
 }
 
-/// Checks that s2 does not participate with another disk. `choose` receives an image from before its last start.
-async fn assert_excluded_with(servers: &Servers, choose: impl FnOnce(TestDisk) -> TestDisk) {
+/// Checks that s2 does not participate with another disk. `choose_disk` gets an image from before its last start.
+async fn assert_excluded_with(servers: &Servers, choose_disk: impl FnOnce(TestDisk) -> TestDisk) {
     servers.start().await;
     servers.stop(2).await;
-    let older = servers.disk(2).image(0);
+    let old_image = servers.disk(2).image(0);
     servers.restart(2, |_| {}).await;
     let mut client = servers.client().await;
     client.put("greeting", "hello").await.expect("the write succeeds");
     // Wait until the other servers have recorded its start.
     wait_until("s2 knows the leader", async || servers.status(2).await.leader.is_some()).await;
     servers.stop(2).await;
-    servers.replace_disk(2, choose(older));
+    servers.replace_disk(2, choose_disk(old_image));
     servers.restart(2, |_| {}).await;
     // Longer than an election takes.
     sleep(Duration::from_secs(1)).await;
@@ -219,6 +219,7 @@ async fn a_server_without_a_majority_reports_that_there_is_no_leader(servers: &S
         node.operate(context(), put("a", "b")).await.expect("the server answers"),
         Err(NodeError::NoLeader)
     );
-    let stale = node.read(context(), "a".to_owned(), Consistency::Stale).await.expect("the server answers");
-    assert_eq!(stale.expect("a stale read needs no other server").value, "");
+    let stale_read =
+        node.read(context(), "a".to_owned(), Consistency::Stale).await.expect("the server answers");
+    assert_eq!(stale_read.expect("a stale read needs no other server").value, "");
 }

@@ -32,9 +32,9 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
         token.expect("s1 is running").expect("s1 has the CA's key")
     };
     let token = create(60).await;
-    let short_lived = create(1).await;
-    let mut forged = create(60).await;
-    forged.secret.0[0] ^= 1;
+    let short_lived_token = create(1).await;
+    let mut forged_token = create(60).await;
+    forged_token.secret.0[0] ^= 1;
     // After a lost response, the same attempt may ask another server.
     for server in [2, 3] {
         let (enrollment, _) =
@@ -44,8 +44,8 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
     sleep(Duration::from_secs(2)).await;
     for (token, id, expected) in [
         (&token, None, "has already been used by s4"),
-        (&short_lived, None, "has expired"),
-        (&forged, None, "is unknown to this cluster"),
+        (&short_lived_token, None, "has expired"),
+        (&forged_token, None, "is unknown to this cluster"),
         (&create(60).await, Some(Server(2)), "ID s2 has already been used"),
     ] {
         assert_fails_with(token.enroll(&servers.address(1), [2; 16], id).await, expected);

@@ -34,18 +34,18 @@ fn install(servers: &Servers, machine: u8, copy: TestDisk) -> Settings {
 }
 
 async fn adopt(servers: &Servers, machine: u8, settings: &Settings) -> Result<(), StartError> {
-    servers.offline(machine, settings, async |dir, settings| dir.adopt(settings)).await
+    servers.run_offline(machine, settings, async |dir, settings| dir.adopt(settings)).await
 }
 
 async fn a_copied_directory_runs_only_after_recover_or_adopt(servers: &Servers) {
-    servers.stop_judging();
+    servers.disable_judge();
     servers.start().await;
     servers.put("k").await;
     let live_copy = install(servers, COPY, servers.disk(2).copy(1));
     assert_fails_with(servers.try_start(COPY, live_copy.clone()).await, "is a copy");
     // The copy may lack writes that were acknowledged later.
     assert_fails_with(adopt(servers, COPY, &live_copy).await, "--cluster-replace s2");
-    servers.offline(COPY, &live_copy, DataDir::recover).await.expect("no server is running there");
+    servers.run_offline(COPY, &live_copy, DataDir::recover).await.expect("no server is running there");
     servers.try_start(COPY, live_copy.clone()).await.expect("the copy is now a separate cluster");
     servers.stop(COPY).await;
     servers.stop(2).await;
@@ -140,7 +140,7 @@ async fn a_stalled_peer_does_not_hide_a_rollback_from_the_others(servers: &Serve
 }
 
 async fn a_copy_is_adopted_after_its_first_segment_was_deleted(servers: &Servers) {
-    servers.stop_judging();
+    servers.disable_judge();
     servers.start_all(|settings| (settings.snapshot_bytes, settings.trailing_entries) = (1_000, 1)).await;
     let origin = servers.read_file(2, "origin");
     let segment = origin.split_whitespace().nth(1).expect("the first line names the segment");

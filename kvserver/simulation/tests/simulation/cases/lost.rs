@@ -51,7 +51,7 @@ async fn a_majority_without_data_does_not_create_a_new_cluster(servers: &Servers
 
 async fn new_servers_join_an_existing_cluster_instead_of_creating_one(servers: &Servers) {
     // The judge would expect three initial members.
-    servers.stop_judging();
+    servers.disable_judge();
     servers.restart(1, make_sole_member).await;
     servers.put("k").await;
     servers.stop(1).await;
@@ -92,7 +92,7 @@ async fn a_cluster_can_be_created_without_an_excluded_server(servers: &Servers) 
 }
 
 async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers: &Servers) {
-    servers.stop_judging();
+    servers.disable_judge();
     servers.start().await;
     for key in ["a", "b", "c"] {
         servers.put(key).await;
@@ -101,10 +101,10 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
     servers.wait_for_key(1, "c").await;
     servers.stop_all().await;
 
-    let recovered =
-        servers.offline(1, &servers.settings(1), DataDir::recover).await.expect("the server is stopped");
+    let report =
+        servers.run_offline(1, &servers.settings(1), DataDir::recover).await.expect("the server is stopped");
 
-    assert_eq!((recovered.keys, recovered.previous_voters.len()), (3, 3));
+    assert_eq!((report.keys, report.previous_voters.len()), (3, 3));
     servers.restart(1, |_| {}).await;
     servers.put("new").await;
     // The others still have their disks, and form a majority of the previous cluster.
@@ -113,7 +113,7 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
     }
     wait_until("s2 knows the leader", async || servers.status(2).await.leader.is_some()).await;
     let old = Cluster::new(vec![servers.address(2)], Options::default());
-    let mut client = servers.client_of(&old).await;
+    let mut client = servers.client_for_cluster(&old).await;
     client.put("old", "x").await.expect("the write succeeds");
     assert_eq!(servers.read(1, "old", Consistency::Strong).await.as_deref(), Ok(""));
     assert_eq!(servers.read(1, "new", Consistency::Strong).await.as_deref(), Ok("x"));
@@ -150,7 +150,7 @@ async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Ser
     make_sole_member(&mut settings);
     servers.write_file(1, "recovering", "");
     assert_fails_with(servers.try_start(1, settings.clone()).await, "run it again");
-    servers.offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
+    servers.run_offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     assert!(servers.disk(1).open("recovering").is_err());
     servers.restart(1, make_sole_member).await;
     // The lost servers may have committed later writes. Their revisions must never be reused, even if the recovery is
@@ -158,7 +158,7 @@ async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Ser
     let first = revision().await;
     assert!(first > before + 1_000_000, "revision {first} follows {before}");
     servers.stop(1).await;
-    servers.offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
+    servers.run_offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     servers.restart(1, make_sole_member).await;
     assert!(revision().await > first + 1_000);
     assert_eq!(servers.read(1, "k", Consistency::Strong).await.as_deref(), Ok("x"));
@@ -172,7 +172,7 @@ async fn a_recovered_cluster_does_not_start_without_its_snapshot(servers: &Serve
     servers.stop_all().await;
     let mut settings = servers.settings(1);
     make_sole_member(&mut settings);
-    servers.offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
+    servers.run_offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     let disk = servers.disk(1);
     let snapshots =
         disk.names().expect("the disk works").into_iter().filter(|name| name.ends_with(".snapshot"));

@@ -48,7 +48,7 @@ async fn a_server_that_lost_its_disk_is_replaced_by_a_new_one(servers: &Servers)
 
 async fn snapshots_contain_the_members(servers: &Servers) {
     // The judge cannot tell what is on the disk of a server that starts from a snapshot without a file.
-    servers.stop_judging();
+    servers.disable_judge();
     servers.start().await;
     let small_snapshots =
         |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (20_000, 10);

@@ -26,7 +26,7 @@ pub(super) const CASES: &[Scenario] = &[
 /// Starts servers with data from an earlier version.
 async fn start_legacy_cluster(servers: &Servers, change: impl Fn(&mut Settings)) {
     // The judge does not know the entry that ends the lab service.
-    servers.stop_judging();
+    servers.disable_judge();
     servers.start_all(|settings| settings.service = Some(Service::Lab)).await;
     let mut client = servers.client().await;
     for number in 0..30 {

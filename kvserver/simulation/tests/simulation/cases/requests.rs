@@ -29,11 +29,11 @@ impl Servers {
     }
 
     pub(crate) async fn client(&self) -> KvClient {
-        self.client_of(&self.cluster()).await
+        self.client_for_cluster(&self.cluster()).await
     }
 
     /// Like `Cluster::client`, but the client appears in the trace if the servers do. Their records refer to each other.
-    pub(crate) async fn client_of(&self, cluster: &Cluster) -> KvClient {
+    pub(crate) async fn client_for_cluster(&self, cluster: &Cluster) -> KvClient {
         if !self.world.machines().iter().any(|machine| machine.is_judged.get()) {
             return cluster.client(Patience::default()).await.expect("the servers answer");
         }
@@ -99,7 +99,7 @@ impl Servers {
     /// Waits until the leader's status satisfies a condition, and returns that status.
     pub(crate) async fn wait_for_status(&self, condition: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
         loop {
-            for server in self.running() {
+            for server in self.running_machines() {
                 let status = self.status(server).await;
                 if status.leader == Some(status.server) && condition(&status) {
                     return status;
@@ -111,10 +111,10 @@ impl Servers {
 
     /// Waits until exactly these servers are voting members.
     pub(crate) async fn wait_for_members(&self, servers: &[u8]) {
-        let are_members = |status: &NodeStatus| {
+        let has_members = |status: &NodeStatus| {
             !status.changing && status.members.iter().map(|member| &member.server.0).eq(servers)
         };
-        self.wait_for_status(are_members).await;
+        self.wait_for_status(has_members).await;
     }
 
     /// Waits until a server has applied the [`put`](Self::put) of this key.
@@ -140,11 +140,11 @@ impl Servers {
 
     /// Makes an etcd call as JSON. It uses HTTP/2, because the timer of the HTTP/1 server is real.
     pub(crate) async fn json(&self, server: u8, path: &str, request: &Value) -> Result<Value, CallError> {
-        self.json_with(server, path, None, request).await
+        self.json_with_token(server, path, None, request).await
     }
 
     /// Like `json`, with a login token.
-    pub(crate) async fn json_with(
+    pub(crate) async fn json_with_token(
         &self,
         server: u8,
         path: &str,

@@ -29,7 +29,7 @@ async fn wait_until_all_are_voters(servers: &Servers) {
 }
 
 /// Stops all servers and starts new ones. The backup is restored on the ones listed in `targets`.
-async fn restore_on(servers: &Servers, targets: &[u8]) {
+async fn restore_on_servers(servers: &Servers, targets: &[u8]) {
     servers.start().await;
     servers.put("old").await;
     let backup = back_up(&servers.node(1)).await.expect("the cluster runs the store");
@@ -46,7 +46,7 @@ async fn restore_on(servers: &Servers, targets: &[u8]) {
 }
 
 async fn restoring_a_backup_on_every_server_creates_one_cluster(servers: &Servers) {
-    restore_on(servers, &[1, 2, 3]).await;
+    restore_on_servers(servers, &[1, 2, 3]).await;
     servers.put("new").await;
     for server in 1..=3 {
         for key in ["old", "new"] {
@@ -71,7 +71,7 @@ async fn an_interrupted_restore_does_not_start_with_empty_data(servers: &Servers
 }
 
 async fn servers_without_the_backup_join_one_that_has_it(servers: &Servers) {
-    restore_on(servers, &[2]).await;
+    restore_on_servers(servers, &[2]).await;
     assert_eq!(servers.read(1, "old", Consistency::Strong).await.as_deref(), Ok("x"));
 }
 
@@ -79,19 +79,19 @@ async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Serve
     servers.start().await;
     let root = || "root".to_owned();
     let password = || Secret("secret".to_owned());
-    let ask = async |credentials, request: AuthRequest| {
+    let send_auth = async |credentials, request: AuthRequest| {
         let cluster = Cluster::new(servers.addresses(), Options { credentials, ..Options::default() });
         cluster.request(async |node| node.auth(context(), request.clone()).await).await.expect("a response")
     };
     let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
     for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
-        ask(None, request).await.expect("the request is valid");
+        send_auth(None, request).await.expect("the request is valid");
     }
-    let log_in = async || match ask(Some(Credentials::Password(root(), password())), AuthRequest::Login).await
-    {
-        Ok(AuthResponse::Token(token)) => Some(Credentials::Token(token)),
-        other => panic!("{other:?}"),
-    };
+    let log_in =
+        async || match send_auth(Some(Credentials::Password(root(), password())), AuthRequest::Login).await {
+            Ok(AuthResponse::Token(token)) => Some(Credentials::Token(token)),
+            other => panic!("{other:?}"),
+        };
     let old_token = log_in().await;
     let cluster = Cluster::new(
         vec![servers.address(1)],
@@ -103,6 +103,6 @@ async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Serve
     servers.restore(2, &backup).await.expect("the data directory is empty");
     servers.start_all(|_| {}).await;
     wait_until_all_are_voters(servers).await;
-    assert_eq!(ask(old_token, AuthRequest::WhoAmI).await, Err(AuthError::InvalidToken.into()));
-    assert_eq!(ask(log_in().await, AuthRequest::WhoAmI).await, Ok(AuthResponse::Caller(Some(root()))));
+    assert_eq!(send_auth(old_token, AuthRequest::WhoAmI).await, Err(AuthError::InvalidToken.into()));
+    assert_eq!(send_auth(log_in().await, AuthRequest::WhoAmI).await, Ok(AuthResponse::Caller(Some(root()))));
 }

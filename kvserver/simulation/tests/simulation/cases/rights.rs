@@ -37,7 +37,7 @@ async fn start(servers: &Servers) -> &Certificates {
 }
 
 /// Returns a copy of a server's current files, as a thief would have it.
-fn steal(certificates: &Certificates, server: &str) -> Tls {
+fn steal_certificate(certificates: &Certificates, server: &str) -> Tls {
     let Files { authority, certificate, key } = certificates.files(server);
     let copy = |file: PathBuf| {
         // Outside the server's directory, which is deleted when it gets a new key.
@@ -64,17 +64,17 @@ async fn put(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     }
 }
 
-async fn say_hello(servers: &Servers, to: u8, hello: &Hello, tls: &Tls) -> (Box<dyn Stream>, Reply) {
+async fn send_hello(servers: &Servers, to: u8, hello: &Hello, tls: &Tls) -> (Box<dyn Stream>, Reply) {
     let (socket, _) = system::connect(&servers.address(to)).await.expect("the server is listening");
     handshake::call(socket, hello, &[], Some(tls)).await.expect("the server responds")
 }
 
 /// Returns the hello of a running server, with the disk identity that it shows to any client.
-async fn hello_of(servers: &Servers, server: u8, tls: &Tls) -> Hello {
+async fn server_hello(servers: &Servers, server: u8, tls: &Tls) -> Hello {
     let from = labrpc::schema::Node::Client(0);
     let hello = Hello { cluster: None, from, to: None, purpose: Purpose::Node, card: None };
     let identity =
-        say_hello(servers, server, &hello, tls).await.1.answer.expect("the client is welcome").card;
+        send_hello(servers, server, &hello, tls).await.1.answer.expect("the client is welcome").card;
     Hello { from: Server(server).into(), purpose: Purpose::Peer, card: Some(identity), ..hello }
 }
 
@@ -82,7 +82,7 @@ async fn assert_refused_as_server(servers: &Servers, hello: &Hello, tls: &Tls) {
     for purpose in
         [Purpose::StoreRaft, Purpose::Replica, Purpose::Node, Purpose::Kv, Purpose::Peer, Purpose::Control]
     {
-        let (_, reply) = say_hello(servers, 1, &Hello { purpose, ..hello.clone() }, tls).await;
+        let (_, reply) = send_hello(servers, 1, &Hello { purpose, ..hello.clone() }, tls).await;
         assert!(
             reply.answer.is_err_and(|error| error.contains("does not belong to a member")),
             "{purpose:?}"
@@ -92,15 +92,15 @@ async fn assert_refused_as_server(servers: &Servers, hello: &Hello, tls: &Tls) {
 
 async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections(servers: &Servers) {
     let certificates = start(servers).await;
-    let stolen = steal(certificates, "s3");
+    let stolen_tls = steal_certificate(certificates, "s3");
     let administrator = servers.node(1);
-    let client = connect(servers, 1, &stolen);
-    let hello = hello_of(servers, 3, &stolen).await;
+    let client = connect(servers, 1, &stolen_tls);
+    let hello = server_hello(servers, 3, &stolen_tls).await;
     put(&client).await.expect("the certificate is a member's");
-    let (mut server_stream, reply) = say_hello(servers, 1, &hello, &stolen).await;
+    let (mut server_stream, reply) = send_hello(servers, 1, &hello, &stolen_tls).await;
     reply.answer.expect("s3 is a member");
     let (socket, _) = system::connect("host1:2379").await.expect("the server is listening");
-    let stream = stolen.connect(socket, ANY_SERVER).await.expect("the certificate is valid");
+    let stream = stolen_tls.connect(socket, ANY_SERVER).await.expect("the certificate is valid");
     let etcd = Client::over(Box::new(stream)).await.expect("the server supports HTTP/2");
     let watch = etcd.http("/v3/watch", &[], r#"{"create_request":{"key":"dGlsbA=="}}"#);
 
@@ -109,32 +109,34 @@ async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connect
         // Let the watches start.
         sleep(Duration::from_millis(500)).await;
         while administrator.leave(context(), Server(3)).await.expect("s1 is running").is_err() {}
-        put(&connect(servers, 1, &steal(certificates, "s2"))).await.expect("the certificate is a member's");
+        put(&connect(servers, 1, &steal_certificate(certificates, "s2")))
+            .await
+            .expect("the certificate is a member's");
     };
     let (events, (_, watch_output), ()) =
         tokio::join!(node.events(context(), Keys::One("till".into()), None, 4_000), watch, remove);
     assert!(!matches!(&events, Ok(Ok(Ok(batch))) if !batch.events.is_empty()), "{events:?}");
     assert!(watch_output.contains("created") && !watch_output.contains("events"), "{watch_output}");
-    let stale = node.read(context(), "till".to_owned(), Consistency::Stale).await;
-    assert!(matches!(stale, Ok(Err(NodeError::Auth(_)))), "{stale:?}");
+    let stale_read = node.read(context(), "till".to_owned(), Consistency::Stale).await;
+    assert!(matches!(stale_read, Ok(Err(NodeError::Auth(_)))), "{stale_read:?}");
     let rejoin = node.join(context(), Server(3), None, None).await;
     assert!(matches!(rejoin, Ok(Err(NodeError::Auth(_)))), "{rejoin:?}");
     // The start of a message, which a member's connection would wait to see completed.
     server_stream.write_all(&[0]).await.expect("the connection is open");
     assert!(!matches!(server_stream.read(&mut [0]).await, Ok(1)));
-    assert_refused_as_server(servers, &hello, &stolen).await;
+    assert_refused_as_server(servers, &hello, &stolen_tls).await;
     // A restart forgets nothing, and an administrator can undo the removal.
     servers.reboot(1, |_| {}).await;
-    assert_fails_with(put(&connect(servers, 1, &stolen)).await, "s3 does not belong");
+    assert_fails_with(put(&connect(servers, 1, &stolen_tls)).await, "s3 does not belong");
     let administrator = servers.node(1);
     while administrator.join(context(), Server(3), None, None).await.expect("s1 is running").is_err() {}
-    put(&connect(servers, 1, &stolen)).await.expect("the certificate is a member's");
+    put(&connect(servers, 1, &stolen_tls)).await.expect("the certificate is a member's");
 }
 
 /// The old key stands for an earlier server with the same ID, too.
 async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
     let certificates = start(servers).await;
-    let old = steal(certificates, "s3");
+    let old = steal_certificate(certificates, "s3");
     for changes_address in [false, true] {
         servers.stop(3).await;
         // The next start issues a new key.
@@ -148,15 +150,15 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
         while put(&connect(servers, 1, &new)).await.is_err() {}
         assert!(put(&connect(servers, 1, &old)).await.is_err());
         if !changes_address {
-            assert_refused_as_server(servers, &hello_of(servers, 3, &new).await, &old).await;
+            assert_refused_as_server(servers, &server_hello(servers, 3, &new).await, &old).await;
         }
     }
 }
 
 async fn an_unused_certificate_may_only_join(servers: &Servers) {
     let certificates = start(servers).await;
-    let unused = steal(certificates, "s4");
-    let client = connect(servers, 1, &unused);
+    let unused_tls = steal_certificate(certificates, "s4");
+    let client = connect(servers, 1, &unused_tls);
     assert_fails_with(put(&client).await, "permission denied");
     let other = client.nodes()[0].1.join(context(), Server(5), Some(servers.address(5)), None).await;
     assert!(matches!(other, Ok(Err(NodeError::Auth(_)))), "{other:?}");
@@ -164,18 +166,18 @@ async fn an_unused_certificate_may_only_join(servers: &Servers) {
     servers.stop(2).await;
     servers.add(4, |_| {}).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
-    let fourth = servers.node(4);
-    while fourth.transfer(context(), Some(Server(4))).await.expect("s4 is running").is_err() {}
+    let new_node = servers.node(4);
+    while new_node.transfer(context(), Some(Server(4))).await.expect("s4 is running").is_err() {}
     servers.restart(2, |settings| drop(settings.members.remove(&Server(4)))).await;
-    while put(&connect(servers, 2, &unused)).await.is_err() {}
+    while put(&connect(servers, 2, &unused_tls)).await.is_err() {}
 }
 
 async fn a_server_that_missed_a_removal_does_not_write_for_the_removed_one(servers: &Servers) {
-    let stolen = steal(start(servers).await, "s3");
+    let stolen_tls = steal_certificate(start(servers).await, "s3");
     let sim = &servers.world.sim;
     servers.add(4, |_| {}).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
-    let client = connect(servers, 2, &stolen);
+    let client = connect(servers, 2, &stolen_tls);
     put(&client).await.expect("the certificate is a member's");
     let all_servers = [1, 2, 3, 4].map(Server);
     sim.isolate(Server(2), &all_servers);

@@ -107,13 +107,13 @@ impl Servers {
     }
 
     pub(crate) async fn stop_all(&self) {
-        for server in self.running() {
+        for server in self.running_machines() {
             self.stop(server).await;
         }
     }
 
     /// Returns the machines that are running.
-    pub(crate) fn running(&self) -> Vec<u8> {
+    pub(crate) fn running_machines(&self) -> Vec<u8> {
         self.world.machines().iter().filter(|machine| machine.is_up()).map(|machine| machine.number).collect()
     }
 
@@ -157,7 +157,7 @@ impl Servers {
     }
 
     /// Hides all servers from the judge. Call it before they start.
-    pub(crate) fn stop_judging(&self) {
+    pub(crate) fn disable_judge(&self) {
         (1..=MAX_MACHINES).for_each(|server| self.machine(server).is_judged.set(false));
     }
 
@@ -186,11 +186,11 @@ impl Servers {
 
     pub(crate) async fn restore(&self, server: u8, backup: &[u8]) -> Result<u64, StartError> {
         let settings = self.settings(server);
-        self.offline(server, &settings, async |dir, settings| dir.restore(settings, backup).await).await
+        self.run_offline(server, &settings, async |dir, settings| dir.restore(settings, backup).await).await
     }
 
     /// Runs a command such as `kvserver recover` on a machine that is not running. Raft's rules no longer apply to it.
-    pub(crate) async fn offline<T>(
+    pub(crate) async fn run_offline<T>(
         &self,
         machine: u8,
         settings: &Settings,

@@ -45,7 +45,7 @@ async fn etcd_clients_manage_users_and_roles(servers: &Servers) {
     let root = add_users(servers).await;
     let ann = log_in(servers, "ann", "secret").await.expect("the password is right");
     let call = async |token: &str, path: &str, request: Value| {
-        servers.json_with(3, path, Some(token), &request).await.map_err(|(code, _)| code)
+        servers.json_with_token(3, path, Some(token), &request).await.map_err(|(code, _)| code)
     };
     let manage = async |path, request| call(&root, path, request).await.expect(path);
     let put = async |token, key| call(token, "kv/put", json!({"key": key})).await.map(drop);
@@ -93,7 +93,7 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     let cluster = connect("secret");
     let intruder = connect("guessed");
     let node = &cluster.nodes()[0].1;
-    let denied = Some(NodeError::Auth(AuthError::PermissionDenied));
+    let permission_denied = Some(NodeError::Auth(AuthError::PermissionDenied));
     let put = |key: &str| KvCall::Put { key: key.to_owned(), value: "confidential".to_owned() };
     macro_rules! call {
         ($method:ident($($argument:expr),*)) => {
@@ -104,20 +104,20 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     assert_eq!(call!(pairs("a".into(), None, 1, Consistency::Strong)).expect("ann may").pairs.len(), 1);
     assert_eq!(call!(leases()), Ok(Vec::new()));
     assert_eq!(call!(remaining(7)), Ok(None));
-    assert_eq!(call!(operate(put("b"))).err(), denied);
-    assert_eq!(call!(list("a".to_owned(), None, 9, Consistency::Strong)).err(), denied);
-    assert_eq!(call!(pairs_at("a".into(), None, 1)).err(), denied);
-    assert_eq!(call!(events(Keys::all(), None, 0)).err(), denied);
-    assert_eq!(call!(execute(Command::Compact(1))).err(), denied);
-    assert_eq!(call!(backup(None)).err(), denied);
-    assert_eq!(call!(transfer(None)).err(), denied);
+    assert_eq!(call!(operate(put("b"))).err(), permission_denied);
+    assert_eq!(call!(list("a".to_owned(), None, 9, Consistency::Strong)).err(), permission_denied);
+    assert_eq!(call!(pairs_at("a".into(), None, 1)).err(), permission_denied);
+    assert_eq!(call!(events(Keys::all(), None, 0)).err(), permission_denied);
+    assert_eq!(call!(execute(Command::Compact(1))).err(), permission_denied);
+    assert_eq!(call!(backup(None)).err(), permission_denied);
+    assert_eq!(call!(transfer(None)).err(), permission_denied);
     let Ok(AuthResponse::Overview(overview)) = call!(auth(AuthRequest::Overview)) else { panic!("ann may") };
     assert!(overview.users.keys().eq(["ann"]) && overview.roles.keys().eq(["writer"]), "{overview:?}");
     let refused = intruder.ask(async |node| node.operate(context(), put("a")).await).await;
     assert!(!matches!(refused, Ok(Ok(_))), "{refused:?}");
     let txn =
         json!({"success": [{"request_range": {"key": "Yw=="}}, {"request_delete_range": {"key": "YQ=="}}]});
-    servers.json_with(3, "kv/txn", Some(&token), &txn).await.expect("root may");
+    servers.json_with_token(3, "kv/txn", Some(&token), &txn).await.expect("root may");
 
     let log = log.take();
     for (user, action, result) in [

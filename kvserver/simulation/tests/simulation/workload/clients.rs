@@ -43,7 +43,9 @@ pub(super) fn start(cluster: &Rc<Cluster>) {
         spawn_client(cluster, 6, locks::hold_leases(cluster.clone(), holder));
     }
     if dice.percent(40) {
-        (7..=9).for_each(|number| spawn_client(cluster, number, locks::take_turns(cluster.clone(), number)));
+        (7..=9).for_each(|number| {
+            spawn_client(cluster, number, locks::compete_for_lock(cluster.clone(), number))
+        });
     }
 }
 
@@ -58,7 +60,7 @@ pub(super) async fn stop(cluster: &Cluster) -> ScenarioResult {
 
 impl Cluster {
     /// Waits for up to so many milliseconds. Returns whether the client should go on.
-    pub(super) async fn think(&self, max_ms: u64) -> bool {
+    pub(super) async fn pause_randomly(&self, max_ms: u64) -> bool {
         sleep(Duration::from_millis(self.world.dice.draw(0..=max_ms))).await;
         !self.is_closing.get()
     }
@@ -71,7 +73,7 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
     let mut modified = BTreeMap::<String, Revision>::new();
     let mut count = 0;
     // A request right after another one is the most likely to find a server that is behind.
-    while cluster.think(world.dice.pick(&[0, 500])).await {
+    while cluster.pause_randomly(world.dice.pick(&[0, 500])).await {
         count += 1;
         let key = format!("{PREFIX}{}", world.dice.draw(1..=3));
         let value = format!("c{client}/{count}");
@@ -147,7 +149,7 @@ async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> Scena
     let lease = ClientIdLease { client_id: 4, last_op: 0 };
     let mut client = cluster.root(&[]).cluster.client_on(host, lease, members, Patience::default());
     for count in 0.. {
-        if !cluster.think(500).await {
+        if !cluster.pause_randomly(500).await {
             break;
         }
         let key = "session".to_owned();
@@ -165,7 +167,7 @@ async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> Scena
 /// Watches the keys, and resumes after every interruption, with either protocol.
 async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
     let mut from = cluster.history.floor().revision + 1;
-    while cluster.think(200).await {
+    while cluster.pause_randomly(200).await {
         let claim = |from: &mut Revision, to: Revision, changes: Vec<Change>| {
             let at =
                 cluster.world.note(format!("watch: {} events in revisions {from} to {to}", changes.len()));
@@ -241,7 +243,7 @@ async fn watch_stream(
 async fn lose_permissions(cluster: Rc<Cluster>) -> ScenarioResult {
     let world = &cluster.world;
     for round in 0.. {
-        if !cluster.think(600).await {
+        if !cluster.pause_randomly(600).await {
             break;
         }
         // New names each time, because a request whose outcome is unknown may still arrive.

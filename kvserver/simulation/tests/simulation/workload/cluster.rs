@@ -171,7 +171,7 @@ impl Cluster {
     }
 
     /// Repeats a request as root until the cluster has executed it.
-    pub(super) async fn administer<T>(
+    pub(super) async fn run_as_root<T>(
         &self,
         task: &str,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
@@ -226,7 +226,7 @@ impl Cluster {
     }
 
     /// Whether one of these servers accepts a write in time. A new attempt starts ten times per second.
-    pub(super) async fn write_within(&self, addresses: &[String], limit: Duration) -> bool {
+    pub(super) async fn accepts_write_within(&self, addresses: &[String], limit: Duration) -> bool {
         let options = self.options(ROOT);
         let attempts = addresses.iter().map(|address| {
             let client = StoreClient::new(vec![address.clone()], options.clone());

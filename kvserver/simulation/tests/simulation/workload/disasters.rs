@@ -10,7 +10,7 @@ use scenario::ScenarioResult;
 use std::time::Duration;
 use tokio::time::sleep;
 
-pub(super) async fn maybe_strike(cluster: &Cluster) -> ScenarioResult {
+pub(super) async fn maybe_inject_disaster(cluster: &Cluster) -> ScenarioResult {
     if cluster.world.dice.percent(12) && cluster.backup.borrow().is_none() {
         cluster.back_up().await?;
         cluster.audit().await?;
@@ -24,11 +24,11 @@ pub(super) async fn maybe_strike(cluster: &Cluster) -> ScenarioResult {
 
 impl Cluster {
     fn maybe_cut_power(&self, machine: &Machine) -> bool {
-        let should_cut = self.world.dice.percent(40);
-        if should_cut {
+        let should_cut_power = self.world.dice.percent(40);
+        if should_cut_power {
             machine.fail_at_write(self.world.dice.draw(1..=130));
         }
-        should_cut
+        should_cut_power
     }
 
     async fn lose_all_machines(&self) {
@@ -60,7 +60,7 @@ impl Cluster {
         if may_lose_power && self.setup.has_tls {
             sleep(Duration::from_secs(3)).await;
             for machine in &machines {
-                self.help_to_join(machine, None).await;
+                self.assist_join(machine, None).await;
             }
         }
         self.expect_data(revision).await

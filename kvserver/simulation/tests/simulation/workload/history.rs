@@ -48,7 +48,7 @@ pub(super) enum Claim {
 
 /// The highest revision that a client has seen, and the response that showed it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Floor {
+pub(super) struct RevisionFloor {
     pub(super) revision: Revision,
     witness: Option<Stamp>,
 }
@@ -56,7 +56,7 @@ pub(super) struct Floor {
 #[derive(Default)]
 pub(super) struct History {
     changes: RefCell<Vec<Change>>,
-    floor: Cell<Floor>,
+    floor: Cell<RevisionFloor>,
     claims: RefCell<Vec<(Claim, Stamp)>>,
 }
 
@@ -83,14 +83,14 @@ impl History {
         Ok(())
     }
 
-    pub(super) fn floor(&self) -> Floor {
+    pub(super) fn floor(&self) -> RevisionFloor {
         self.floor.get()
     }
 
     /// Checks the revision of a linearizable response. `floor` is from before the request.
     pub(super) fn observe(
         &self,
-        floor: Floor,
+        floor: RevisionFloor,
         revision: Revision,
         is_write: bool,
         at: Stamp,
@@ -104,7 +104,7 @@ impl History {
             return Err(failure(message, "It should see everything that was confirmed before.", witnesses));
         }
         if revision > self.floor.get().revision {
-            self.floor.set(Floor { revision, witness: Some(at) });
+            self.floor.set(RevisionFloor { revision, witness: Some(at) });
         }
         Ok(())
     }

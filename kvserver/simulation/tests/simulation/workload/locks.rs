@@ -26,14 +26,14 @@ pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> Scenar
     loop {
         let mut expires_at = Instant::now() + ttl;
         let mut result = api.grant(lease, TTL_SECONDS).await;
-        let mut promise = world.note(format!("grant lease {lease}: {result:?}"));
+        let mut grant_stamp = world.note(format!("grant lease {lease}: {result:?}"));
         if result.is_ok() && world.dice.percent(30) {
             let _ = api.put(&format!("leased/{lease}"), "", lease).await;
         }
         for is_renewal in
             world.dice.sample(&[true, false, false], 1..=2).into_iter().filter(|_| result.is_ok())
         {
-            cluster.think(1_500).await;
+            cluster.pause_randomly(1_500).await;
             let sent_at = Instant::now();
             let exists = if is_renewal {
                 api.renew(lease).await.map(|seconds| seconds > 0)
@@ -48,16 +48,16 @@ pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> Scenar
                 return Err(failure(
                     message,
                     "It should last as long as it was granted or renewed.",
-                    [promise, at],
+                    [grant_stamp, at],
                 ));
             }
             if is_renewal && exists == Ok(true) {
-                (expires_at, promise) = (sent_at + ttl, at);
+                (expires_at, grant_stamp) = (sent_at + ttl, at);
             }
         }
         // The leader ends the lease at about this time, too.
         sleep_until(expires_at).await;
-        if !cluster.think(200).await {
+        if !cluster.pause_randomly(200).await {
             return Ok(());
         }
         if result.is_ok() {
@@ -70,15 +70,15 @@ pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> Scenar
 }
 
 /// Competes for a lock with `kv`'s recipe or with etcd's service. Sometimes deletes another client's key instead.
-pub(super) async fn take_turns(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
+pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
     let prefix = format!("{LOCK}/");
     let critical_section = async |key: &[u8]| {
         let at = cluster.world.note(format!("holds the lock with key {}", text(key)));
         cluster.history.claim(Claim::Locked { prefix: prefix.clone(), key: text(key) }, at);
-        cluster.think(700).await;
+        cluster.pause_randomly(700).await;
     };
     let mut lease = LeaseId::from(client) * 100_000;
-    while cluster.think(500).await {
+    while cluster.pause_randomly(500).await {
         match Api::connect(&cluster, ROOT).await {
             Api::Native(client) if cluster.world.dice.percent(35) => {
                 let queue =

@@ -12,7 +12,7 @@ mod history;
 mod locks;
 mod operator;
 
-use crate::world::{Phase, REPLAY_EXEMPTIONS, simulate_without};
+use crate::world::{Phase, REPLAY_EXEMPTIONS, simulate_with_exemptions};
 use adversary::{Adversary, Dice, Target};
 use cluster::{Cluster, Setup, failure};
 use futures::future::join;
@@ -43,7 +43,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(15);
 fn run(seed: u64) -> Run {
     let setup = Setup::draw(&Dice::new(seed, "setup"));
     let exemptions = if setup.replays_at_startup { REPLAY_EXEMPTIONS } else { &[] };
-    simulate_without(exemptions, NAME, seed, setup.size, async move |world| {
+    simulate_with_exemptions(exemptions, NAME, seed, setup.size, async move |world| {
         let restarter = world.clone();
         let target = Target {
             groups: vec![(1..=setup.size + cluster::SPARE_MACHINES).map(Server).collect()],
@@ -76,15 +76,15 @@ async fn run_workload(cluster: Rc<Cluster>) -> ScenarioResult {
             attack_machines(&cluster, duration_ms).await;
             heal(&cluster).await
         };
-        let (attack_result, operator_result) = join(attack, operator::act(&cluster)).await;
+        let (attack_result, operator_result) = join(attack, operator::run_task(&cluster)).await;
         attack_result.and(operator_result)?;
         cluster.await_all_members().await?;
-        operator::act_while_calm(&cluster).await?;
+        operator::inject_operator_error(&cluster).await?;
         cluster.audit().await?;
     }
     clients::stop(&cluster).await?;
     cluster.audit().await?;
-    disasters::maybe_strike(&cluster).await?;
+    disasters::maybe_inject_disaster(&cluster).await?;
     supervisor.abort();
     Ok(())
 }
@@ -100,7 +100,7 @@ async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
         match kinds.get(dice.draw(0..=2) as usize) {
             Some(0) => machine.fail_at_write(dice.draw(1..=30)),
             Some(1) if sim.begin_fault("fill the disk of", &machine.node().to_string()) => {
-                machine.disk.borrow().leave_free(Some(dice.pick(&[0, 2_000, 50_000, 1 << 20])));
+                machine.disk.borrow().set_free_space(Some(dice.pick(&[0, 2_000, 50_000, 1 << 20])));
             }
             Some(2) => sim.set_clock(machine.node(), dice.pick(&[-86_400, -5, 5, 4_000])),
             _ => {}
@@ -112,7 +112,7 @@ async fn attack_machines(cluster: &Cluster, duration_ms: u64) {
 async fn heal(cluster: &Cluster) -> ScenarioResult {
     for machine in cluster.world.machines() {
         let disk = machine.disk.borrow();
-        disk.leave_free(None);
+        disk.set_free_space(None);
         if !disk.has_crashed() {
             disk.state().crash_at = u64::MAX;
         }
@@ -120,7 +120,7 @@ async fn heal(cluster: &Cluster) -> ScenarioResult {
     cluster.adversary.heal();
     let healed_at = Instant::now();
     let at = cluster.world.note("all faults end".to_owned());
-    if !cluster.write_within(&cluster.addresses(), MAX_OUTAGE).await {
+    if !cluster.accepts_write_within(&cluster.addresses(), MAX_OUTAGE).await {
         let seconds = MAX_OUTAGE.as_secs();
         let message = format!("The cluster accepted no write for {seconds} s after the faults had ended.");
         return Err(failure(message, "It should recover by itself.", [at]));

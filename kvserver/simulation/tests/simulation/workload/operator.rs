@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 const SELF_JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Does one task, during an attack and after it.
-pub(super) async fn act(cluster: &Cluster) -> ScenarioResult {
+pub(super) async fn run_task(cluster: &Cluster) -> ScenarioResult {
     let dice = &cluster.world.dice;
     let members = cluster.member_machines();
     cluster.adversary.sleep_ms(dice.draw(0..=2_000)).await;
@@ -39,7 +39,7 @@ pub(super) async fn act(cluster: &Cluster) -> ScenarioResult {
 }
 
 /// Makes a mistake that the servers can only notice while all of them are up.
-pub(super) async fn act_while_calm(cluster: &Cluster) -> ScenarioResult {
+pub(super) async fn inject_operator_error(cluster: &Cluster) -> ScenarioResult {
     let machine = cluster.world.dice.pick(&cluster.member_machines());
     match cluster.world.dice.draw(0..=19) {
         0 | 1 if cluster.has_spare() => cluster.revert_disk(&machine).await,
@@ -61,14 +61,14 @@ impl Cluster {
         self.world.remove(machine.number);
     }
 
-    /// Sets up a machine that will join, at its own address or at that of `former`.
-    fn install(&self, former: Option<&Machine>) -> Rc<Machine> {
+    /// Sets up a machine that will join, at its own address or at that of `old_machine`.
+    fn install(&self, old_machine: Option<&Machine>) -> Rc<Machine> {
         let number = self.next_machine.replace(self.next_machine.get() + 1);
         let mut settings = self.settings(number, self.setup.size);
         settings.join = self.addresses();
-        if let Some(former) = former {
-            settings.listen = former.address();
-            settings.members.insert(settings.me, former.address());
+        if let Some(old_machine) = old_machine {
+            settings.listen = old_machine.address();
+            settings.members.insert(settings.me, old_machine.address());
         }
         self.world.add(number, settings)
     }
@@ -102,7 +102,7 @@ impl Cluster {
         if self.setup.has_users && !self.setup.has_tls {
             // Without a certificate, the server may not add itself.
             return self
-                .administer(&task, async |node| {
+                .run_as_root(&task, async |node| {
                     node.join(context(), server, Some(machine.address()), old).await
                 })
                 .await;
@@ -110,7 +110,7 @@ impl Cluster {
         let start = Instant::now();
         self.retry(&task, async || {
             if start.elapsed() > SELF_JOIN_TIMEOUT {
-                self.help_to_join(machine, old).await;
+                self.assist_join(machine, old).await;
             }
             let status = self.status(machine).await.filter(|status| status.ready && !status.changing);
             let is_voter = status.is_some_and(|status| {
@@ -122,7 +122,7 @@ impl Cluster {
     }
 
     /// With TLS, a new server asks for an administrator if all servers that had met it have restarted since.
-    pub(super) async fn help_to_join(&self, machine: &Machine, old: Option<Server>) {
+    pub(super) async fn assist_join(&self, machine: &Machine, old: Option<Server>) {
         if self.setup.has_tls {
             let join = async |node: &NodeClient| {
                 node.join(context(), Server(machine.number), Some(machine.address()), old).await
@@ -136,16 +136,16 @@ impl Cluster {
         let server = Server(machine.number);
         let others: Vec<String> =
             self.addresses().into_iter().filter(|address| *address != machine.address()).collect();
-        let thief = self.certificates.as_ref().map(|certificates| {
+        let stolen_client = self.certificates.as_ref().map(|certificates| {
             let tls = Some(certificates.client(Some(&server.to_string())));
             StoreClient::new(others, Options { tls, ..Options::default() })
         });
-        let write = async || match &thief {
-            Some(thief) => thief.execute(&Command::Do(put("stolen", "", 0))).await.is_ok(),
+        let write = async || match &stolen_client {
+            Some(stolen_client) => stolen_client.execute(&Command::Do(put("stolen", "", 0))).await.is_ok(),
             None => false,
         };
         write().await;
-        self.administer(&format!("remove {server}"), async |node| node.leave(context(), server).await)
+        self.run_as_root(&format!("remove {server}"), async |node| node.leave(context(), server).await)
             .await?;
         let removed_at = self.world.note(format!("{server} has been removed"));
         if write().await {

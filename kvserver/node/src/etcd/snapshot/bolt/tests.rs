@@ -19,7 +19,7 @@ fn write(buckets: &[(&'static str, Entries)]) -> Vec<u8> {
     };
     let writer = Writer::new(buckets.iter().map(|(name, entries)| (*name, raw(entries))).collect());
     let size = writer.size();
-    let file = writer.pieces().collect::<Vec<_>>().concat();
+    let file = writer.into_chunks().collect::<Vec<_>>().concat();
     assert_eq!(file.len() as u64, size);
     file
 }
@@ -45,14 +45,14 @@ fn buckets_of_any_size_are_read_back() {
 fn corrupted_files_never_cause_a_panic_or_an_endless_loop() {
     let mut rng = Rng::with_seed(2);
     let original = write(&[("a", random_entries(&mut rng, 20))]);
-    let mut rejected = 0;
+    let mut rejected_count = 0;
     for _ in 0..3_000 {
         assert_eq!(read(&original[..rng.usize(..original.len())], "a"), None);
         // The structure is at the start of each page.
         let mut file = original.clone();
         let offset = rng.usize(..original.len() / 4096) * 4096 + rng.usize(..80);
         file[offset] = if rng.bool() { rng.u8(..16) } else { rng.u8(..) };
-        rejected += usize::from(read(&file, "a").is_none());
+        rejected_count += usize::from(read(&file, "a").is_none());
     }
-    assert!(rejected > 1_000, "only {rejected} were rejected");
+    assert!(rejected_count > 1_000, "only {rejected_count} were rejected");
 }

@@ -115,11 +115,11 @@ impl Writer {
     }
 
     /// Returns the file in pieces.
-    pub(crate) fn pieces(self) -> impl Iterator<Item = Vec<u8>> + Send {
-        let free_list = padded(&(2..3), page_header(&(2..3), FREELIST_PAGE, 0));
+    pub(crate) fn into_chunks(self) -> impl Iterator<Item = Vec<u8>> + Send {
+        let free_list = pad_to_pages(&(2..3), page_header(&(2..3), FREELIST_PAGE, 0));
         [self.meta(0), self.meta(1), free_list].into_iter().chain((0..self.nodes.len()).map(move |index| {
             let (pages, node) = &self.nodes[index];
-            padded(pages, self.encode(pages, node))
+            pad_to_pages(pages, self.encode(pages, node))
         }))
     }
 
@@ -128,7 +128,7 @@ impl Writer {
         meta.extend([self.root, 0, 2, self.page_count(), id].map(u64::to_le_bytes).concat());
         let pages = id..id + 1;
         let sum = checksum(&meta).to_le_bytes().to_vec();
-        padded(&pages, [page_header(&pages, META_PAGE, 0), meta, sum].concat())
+        pad_to_pages(&pages, [page_header(&pages, META_PAGE, 0), meta, sum].concat())
     }
 
     fn encode(&self, pages: &Range<u64>, node: &TreeNode) -> Vec<u8> {
@@ -177,7 +177,7 @@ fn page_header(pages: &Range<u64>, kind: u16, count: usize) -> Vec<u8> {
     .concat()
 }
 
-fn padded(pages: &Range<u64>, mut bytes: Vec<u8>) -> Vec<u8> {
+fn pad_to_pages(pages: &Range<u64>, mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.resize((pages.end - pages.start) as usize * PAGE_SIZE, 0);
     bytes
 }

@@ -11,37 +11,46 @@ const TTL: Duration = Duration::from_secs(2);
 
 impl ServerPair {
     /// Replaces a lease with a new one that has the same ID.
-    async fn grant_again(&mut self, id: i64, ttl: Duration) {
+    async fn replace_lease(&mut self, id: i64, ttl: Duration) {
         self.rotate();
-        self.ask::<LeaseRevokeResponse>("etcdserverpb.Lease/LeaseRevoke", &LeaseRevokeRequest { ID: id })
-            .await;
+        self.compare_grpc::<LeaseRevokeResponse>(
+            "etcdserverpb.Lease/LeaseRevoke",
+            &LeaseRevokeRequest { ID: id },
+        )
+        .await;
         self.rotate();
         let grant = LeaseGrantRequest { ID: id, TTL: ttl.as_secs() as i64 };
-        self.ask::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant).await;
+        self.compare_grpc::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant).await;
     }
 
     /// Lets a lease with keys expire, while others are replaced just when their time is up. Returns the revision.
     pub(super) async fn compare_expiry(&mut self, rng: &mut Rng) -> i64 {
-        const EXPIRING: i64 = 1;
-        const REPLACED: std::ops::Range<i64> = 100..120;
-        let mut promised_until = Instant::now() + TTL;
-        self.grant_again(EXPIRING, TTL).await;
+        const EXPIRING_LEASE: i64 = 1;
+        const REPLACED_LEASES: std::ops::Range<i64> = 100..120;
+        let mut valid_until = Instant::now() + TTL;
+        self.replace_lease(EXPIRING_LEASE, TTL).await;
         for _ in 0..3 {
-            let put = PutRequest { lease: EXPIRING, ..random::put(rng) };
-            self.ask::<PutResponse>("etcdserverpb.KV/Put", &put).await;
+            let put = PutRequest { lease: EXPIRING_LEASE, ..random::put(rng) };
+            self.compare_grpc::<PutResponse>("etcdserverpb.KV/Put", &put).await;
         }
         let mut due = Vec::new();
-        for id in REPLACED {
-            self.grant_again(id, TTL).await;
-            due.push((id, Instant::now() + TTL + Duration::from_millis(10) * (id - REPLACED.start) as u32));
-            self.ask::<LeaseRevokeResponse>("etcdserverpb.Lease/LeaseRevoke", &LeaseRevokeRequest { ID: id })
-                .await;
+        for id in REPLACED_LEASES {
+            self.replace_lease(id, TTL).await;
+            due.push((
+                id,
+                Instant::now() + TTL + Duration::from_millis(10) * (id - REPLACED_LEASES.start) as u32,
+            ));
+            self.compare_grpc::<LeaseRevokeResponse>(
+                "etcdserverpb.Lease/LeaseRevoke",
+                &LeaseRevokeRequest { ID: id },
+            )
+            .await;
         }
-        if rng.bool() && Instant::now() + TTL / 2 < promised_until {
-            sleep_until(promised_until - TTL / 2).await;
-            promised_until = Instant::now() + TTL;
+        if rng.bool() && Instant::now() + TTL / 2 < valid_until {
+            sleep_until(valid_until - TTL / 2).await;
+            valid_until = Instant::now() + TTL;
             for client in &self.clients {
-                let renewal = LeaseKeepAliveRequest { ID: EXPIRING };
+                let renewal = LeaseKeepAliveRequest { ID: EXPIRING_LEASE };
                 let response =
                     client.call::<LeaseKeepAliveResponse>("etcdserverpb.Lease/LeaseKeepAlive", &renewal);
                 assert_eq!(response.await.map(|response| response.TTL), Ok(2));
@@ -59,18 +68,19 @@ impl ServerPair {
         };
         let expire = async {
             for client in &self.clients {
-                let request = LeaseTimeToLiveRequest { ID: EXPIRING, keys: false };
+                let request = LeaseTimeToLiveRequest { ID: EXPIRING_LEASE, keys: false };
                 let remaining =
                     || client.call::<LeaseTimeToLiveResponse>("etcdserverpb.Lease/LeaseTimeToLive", &request);
                 while remaining().await.expect("a leader exists").grantedTTL > 0 {
-                    assert!(Instant::now() < promised_until + testkit::TIMEOUT, "the lease does not expire");
+                    assert!(Instant::now() < valid_until + testkit::TIMEOUT, "the lease does not expire");
                     sleep(Duration::from_millis(20)).await;
                 }
-                assert!(Instant::now() >= promised_until, "the lease expired early");
+                assert!(Instant::now() >= valid_until, "the lease expired early");
             }
         };
         futures::join!(replace, expire);
-        self.ask::<LeaseLeasesResponse>("etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {}).await;
+        self.compare_grpc::<LeaseLeasesResponse>("etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {})
+            .await;
         self.compare_keys().await
     }
 }

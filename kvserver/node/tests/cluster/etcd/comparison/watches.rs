@@ -20,10 +20,10 @@ enum Notification {
 
 struct WatchStream {
     stream: Stream,
-    active: BTreeSet<i64>,
-    cancelling: BTreeSet<i64>,
+    active_ids: BTreeSet<i64>,
+    pending_cancels: BTreeSet<i64>,
     /// The notifications since the last comparison.
-    received: BTreeMap<i64, Vec<Notification>>,
+    notifications: BTreeMap<i64, Vec<Notification>>,
 }
 
 impl WatchStream {
@@ -32,19 +32,22 @@ impl WatchStream {
             self.stream.next().await.expect("no error").expect("the stream continues");
         let id = response.watch_id;
         assert!(
-            response.events.is_empty() || self.active.contains(&id),
+            response.events.is_empty() || self.active_ids.contains(&id),
             "an unknown watch has events: {response:?}"
         );
         for event in &response.events {
-            self.received.entry(id).or_default().push(Notification::Event(Box::new(event.clone())));
+            self.notifications.entry(id).or_default().push(Notification::Event(Box::new(event.clone())));
         }
         if response.compact_revision > 0 {
-            self.received.entry(id).or_default().push(Notification::Compacted(response.compact_revision));
+            self.notifications
+                .entry(id)
+                .or_default()
+                .push(Notification::Compacted(response.compact_revision));
             self.cancel(id);
         } else if response.canceled {
-            self.cancelling.remove(&id);
+            self.pending_cancels.remove(&id);
         } else if response.created {
-            self.active.insert(id);
+            self.active_ids.insert(id);
         }
         response
     }
@@ -60,8 +63,8 @@ impl WatchStream {
     }
 
     fn cancel(&mut self, watch_id: i64) {
-        self.active.remove(&watch_id);
-        self.cancelling.insert(watch_id);
+        self.active_ids.remove(&watch_id);
+        self.pending_cancels.insert(watch_id);
         let cancel_request = Some(WatchCancelRequest { watch_id });
         self.stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
     }
@@ -70,7 +73,7 @@ impl WatchStream {
     async fn catch_up(&mut self, revision: i64) {
         let start = Instant::now();
         let mut progress = 0;
-        while progress < revision || !self.cancelling.is_empty() {
+        while progress < revision || !self.pending_cancels.is_empty() {
             assert!(
                 start.elapsed() < testkit::TIMEOUT,
                 "the watches are stuck at revision {progress} of {revision}"
@@ -89,31 +92,31 @@ impl WatchStream {
 }
 
 pub(super) struct StreamPair {
-    sides: Vec<WatchStream>,
+    streams: Vec<WatchStream>,
     /// The number of events that have been compared.
-    pub(super) compared: usize,
+    pub(super) compared_count: usize,
 }
 
 impl ServerPair {
     pub(super) async fn open_watch_streams(&mut self) {
-        for _ in 0..=self.others.len() {
+        for _ in 0..=self.other_servers.len() {
             self.rotate();
-            let mut sides = Vec::new();
+            let mut streams = Vec::new();
             for client in &self.clients {
                 let mut side = WatchStream {
                     stream: client.open("etcdserverpb.Watch/Watch").await,
-                    active: BTreeSet::new(),
-                    cancelling: BTreeSet::new(),
-                    received: BTreeMap::new(),
+                    active_ids: BTreeSet::new(),
+                    pending_cancels: BTreeSet::new(),
+                    notifications: BTreeMap::new(),
                 };
                 let key = vec![0].into();
                 let range_end = vec![0].into();
                 let all_keys =
                     WatchCreateRequest { key, range_end, prev_kv: true, ..WatchCreateRequest::default() };
                 assert_eq!(side.create(all_keys).await.watch_id, PERMANENT_WATCH);
-                sides.push(side);
+                streams.push(side);
             }
-            self.watch_streams.push(StreamPair { sides, compared: 0 });
+            self.watch_streams.push(StreamPair { streams, compared_count: 0 });
         }
     }
 
@@ -123,26 +126,29 @@ impl ServerPair {
             return;
         }
         let revision = self.compare_keys().await;
-        for StreamPair { sides, compared } in &mut self.watch_streams {
-            for side in sides.iter_mut() {
+        for StreamPair { streams, compared_count } in &mut self.watch_streams {
+            for side in streams.iter_mut() {
                 side.catch_up(revision).await;
             }
-            let [ours, theirs] = [0, 1].map(|side| std::mem::take(&mut sides[side].received));
+            let [ours, theirs] = [0, 1].map(|side| std::mem::take(&mut streams[side].notifications));
             for id in ours.keys().chain(theirs.keys()) {
                 assert_eq!(ours.get(id), theirs.get(id), "watch {id}, up to revision {revision}");
             }
-            *compared += ours.values().map(Vec::len).sum::<usize>();
+            *compared_count += ours.values().map(Vec::len).sum::<usize>();
         }
     }
 
     /// Creates or cancels a watch on one of the streams.
     pub(super) async fn change_watches(&mut self, rng: &mut Rng, last: i64) {
         let index = rng.usize(..self.watch_streams.len());
-        let mut active =
-            self.watch_streams[index].sides[0].active.iter().copied().filter(|id| *id != PERMANENT_WATCH);
+        let mut active = self.watch_streams[index].streams[0]
+            .active_ids
+            .iter()
+            .copied()
+            .filter(|id| *id != PERMANENT_WATCH);
         if let Some(id) = active.nth(rng.usize(..12)) {
             self.compare_watches().await;
-            self.watch_streams[index].sides.iter_mut().for_each(|side| side.cancel(id));
+            self.watch_streams[index].streams.iter_mut().for_each(|side| side.cancel(id));
         } else {
             let RangeRequest { key, range_end, .. } = random::range(rng, 0);
             let starts_earlier = rng.u8(..4) == 0;
@@ -157,9 +163,9 @@ impl ServerPair {
                 watch_id: if has_id { rng.i64(1..10) } else { 0 },
                 ..WatchCreateRequest::default()
             };
-            let sides = &mut self.watch_streams[index].sides;
-            let ours = sides[0].create(request.clone()).await;
-            assert_eq!(ours, sides[1].create(request.clone()).await, "{request:?}");
+            let streams = &mut self.watch_streams[index].streams;
+            let ours = streams[0].create(request.clone()).await;
+            assert_eq!(ours, streams[1].create(request.clone()).await, "{request:?}");
         }
         self.compare_watches().await;
     }

@@ -28,9 +28,9 @@ async fn a_lock_is_exclusive_and_passes_to_the_next_waiter(servers: &Servers) {
     let first: LockResponse = client.call("v3lockpb.Lock/Lock", &lock(1)).await.expect("the lock is granted");
     assert_eq!(&*first.key, b"door/1");
     // A client that gives up must leave the queue.
-    let impatient = servers.etcd(1).await;
+    let cancelling_client = servers.etcd(1).await;
     let second = lock(2);
-    let waiting = impatient.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
+    let waiting = cancelling_client.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
     assert!(tokio::time::timeout(Duration::from_millis(200), waiting).await.is_err());
     let second = async {
         let response: LockResponse =
@@ -60,8 +60,8 @@ async fn missing_leases_are_reported_as_in_etcd(servers: &Servers) {
     let remaining: LeaseTimeToLiveResponse =
         client.call("etcdserverpb.Lease/LeaseTimeToLive", &request).await.expect("the server answers");
     assert_eq!((remaining.TTL, remaining.grantedTTL), (-1, 0));
-    let with_lease = PutRequest { lease: 7, ..put("a", "b") };
-    let result = client.call::<PutResponse>("etcdserverpb.KV/Put", &with_lease).await;
+    let leased_put = PutRequest { lease: 7, ..put("a", "b") };
+    let result = client.call::<PutResponse>("etcdserverpb.KV/Put", &leased_put).await;
     assert_eq!(result, Err((5, "etcdserver: requested lease not found".to_owned())));
 }
 

@@ -183,9 +183,9 @@ async fn a_renewal_reports_a_revision_at_which_the_lease_existed(servers: &Serve
     // Long enough for the server to fill the flow-control window.
     sleep(Duration::from_millis(500)).await;
     let revoke = LeaseRevokeRequest { ID: 7 };
-    let revoked: LeaseRevokeResponse =
+    let revoke_response: LeaseRevokeResponse =
         client.call("etcdserverpb.Lease/LeaseRevoke", &revoke).await.expect("the lease is revoked");
-    let revoked_at = revoked.header.expect("the field is set").revision;
+    let revoked_at = revoke_response.header.expect("the field is set").revision;
     let mut late_renewals = 0;
     for _ in 0..RENEWALS {
         let renewal: LeaseKeepAliveResponse =
@@ -218,8 +218,8 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
         let put = value!({"key": key, "value": "eHh4".repeat(bytes / 3)});
         servers.json(1, "kv/put", &put).await.expect("the write succeeds")["header"]["revision"].clone()
     };
-    let empty = size().await;
-    assert!(empty < 10_000, "{empty}");
+    let empty_size = size().await;
+    assert!(empty_size < 10_000, "{empty_size}");
     for _ in 0..5 {
         put("YQ==", 300_000).await;
     }
@@ -235,5 +235,5 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
         .json(1, "kv/compaction", &value!({"revision": revision}))
         .await
         .expect("the revision has not been compacted yet");
-    assert!(size().await < empty + 1_000, "{} bytes, but {empty} at the start", size().await);
+    assert!(size().await < empty_size + 1_000, "{} bytes, but {empty_size} at the start", size().await);
 }

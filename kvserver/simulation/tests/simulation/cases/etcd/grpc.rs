@@ -24,7 +24,7 @@ fn put(length: usize) -> PutRequest {
     PutRequest { key: "a".into(), value: vec![b'x'; length].into(), ..PutRequest::default() }
 }
 
-fn compressed(message: &impl Message) -> Vec<u8> {
+fn compress(message: &impl Message) -> Vec<u8> {
     let mut bytes = Vec::new();
     let read = GzEncoder::new(&*message.encode_to_vec(), Compression::fast()).read_to_end(&mut bytes);
     [&[1][..], &(read.expect("compression cannot fail") as u32).to_be_bytes(), &bytes].concat()
@@ -33,23 +33,23 @@ fn compressed(message: &impl Message) -> Vec<u8> {
 async fn requests_are_decompressed_and_malformed_ones_get_the_standard_codes(servers: &Servers) {
     servers.start_all(|_| {}).await;
     let gzip = ("grpc-encoding", "gzip");
-    let plain = framed(&put(1)).to_vec();
+    let plain_frame = framed(&put(1)).to_vec();
     let timeout = |value| ("grpc-timeout", value);
     let client = servers.etcd(1).await;
     for (header, body, expected) in [
-        (gzip, compressed(&put(100_000)), 0),
+        (gzip, compress(&put(100_000)), 0),
         // The flag of each message says whether it is compressed.
-        (gzip, plain.clone(), 0),
-        (gzip, compressed(&put(3 << 20)), 8),
+        (gzip, plain_frame.clone(), 0),
+        (gzip, compress(&put(3 << 20)), 8),
         (gzip, vec![1, 0, 0, 0, 2, 7, 7], 13),
-        (("grpc-encoding", "identity"), compressed(&put(1)), 13),
-        (("grpc-encoding", "snappy"), plain.clone(), 12),
-        (timeout("99999999H"), plain.clone(), 0),
-        (timeout("0n"), plain.clone(), 4),
-        (timeout("5"), plain.clone(), 13),
-        (timeout("+5S"), plain.clone(), 13),
-        (timeout("123456789S"), plain.clone(), 13),
-        (gzip, plain[..plain.len() - 1].to_vec(), 13),
+        (("grpc-encoding", "identity"), compress(&put(1)), 13),
+        (("grpc-encoding", "snappy"), plain_frame.clone(), 12),
+        (timeout("99999999H"), plain_frame.clone(), 0),
+        (timeout("0n"), plain_frame.clone(), 4),
+        (timeout("5"), plain_frame.clone(), 13),
+        (timeout("+5S"), plain_frame.clone(), 13),
+        (timeout("123456789S"), plain_frame.clone(), 13),
+        (gzip, plain_frame[..plain_frame.len() - 1].to_vec(), 13),
         (gzip, Vec::new(), 13),
     ] {
         let mut call = client.open_with(PUT, &[header]).await;
@@ -72,13 +72,16 @@ async fn a_write_is_never_proposed_after_its_caller_has_given_up(servers: &Serve
     let start = Instant::now();
     let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
     let deadline = [("grpc-timeout", "100m")];
-    let expired =
+    let expired_result =
         client.call_with::<DeleteRangeResponse>("etcdserverpb.KV/DeleteRange", &deadline, &delete).await;
-    assert!(matches!(expired, Err((4, _))) && start.elapsed() >= Duration::from_millis(100), "{expired:?}");
-    let mut cancelled = client.open(PUT).await;
-    cancelled.send_message(&put(2));
+    assert!(
+        matches!(expired_result, Err((4, _))) && start.elapsed() >= Duration::from_millis(100),
+        "{expired_result:?}"
+    );
+    let mut cancelled_call = client.open(PUT).await;
+    cancelled_call.send_message(&put(2));
     sleep(Duration::from_millis(100)).await;
-    cancelled.cancel();
+    cancelled_call.cancel();
     client
         .call::<StatusResponse>("etcdserverpb.Maintenance/Status", &StatusRequest {})
         .await
@@ -114,9 +117,9 @@ async fn without_a_leader_only_requests_that_accept_stale_data_are_served(server
     servers.start_all(|_| {}).await;
     let range = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
     let compare = vec![Compare { key: "a".into(), ..Compare::default() }];
-    let only_compares = TxnRequest { compare, ..TxnRequest::default() };
-    let stale = RequestOp { request_range: Some(range), ..RequestOp::default() };
-    let nested = RequestOp { request_txn: Some(only_compares.clone()), ..RequestOp::default() };
+    let compare_only_txn = TxnRequest { compare, ..TxnRequest::default() };
+    let stale_read = RequestOp { request_range: Some(range), ..RequestOp::default() };
+    let nested_txn = RequestOp { request_txn: Some(compare_only_txn.clone()), ..RequestOp::default() };
     let txn = |success| TxnRequest { success, ..TxnRequest::default() };
     let client = servers.etcd(1).await;
     client.call::<PutResponse>(PUT, &put(1)).await.expect("the write succeeds");
@@ -134,8 +137,12 @@ async fn without_a_leader_only_requests_that_accept_stale_data_are_served(server
     servers.wait_for_loss_of_leader(1).await;
     create_watch("a").await;
 
-    let requests =
-        [txn(vec![stale.clone()]), txn(vec![nested.clone()]), txn(vec![stale, nested]), only_compares];
+    let requests = [
+        txn(vec![stale_read.clone()]),
+        txn(vec![nested_txn.clone()]),
+        txn(vec![stale_read, nested_txn]),
+        compare_only_txn,
+    ];
     let is_served = async |txn| client.call::<TxnResponse>("etcdserverpb.KV/Txn", txn).await.is_ok();
     assert_eq!(futures::future::join_all(requests.iter().map(is_served)).await, [true, false, false, false]);
 

@@ -29,7 +29,7 @@ async fn streams_are_reopened_when_authentication_is_enabled(servers: &Servers) 
     }
     let login = servers.json(1, "auth/authenticate", &object!({"name": "root", "password": "secret"})).await;
     let token = login.expect("the password is right")["token"].as_str().expect("a token").to_owned();
-    servers.json_with(1, "kv/put", Some(&token), &object!({"key": "YQ=="})).await.expect("root may");
+    servers.json_with_token(1, "kv/put", Some(&token), &object!({"key": "YQ=="})).await.expect("root may");
     renewals.send_message(&LeaseKeepAliveRequest { ID: 1 });
     for mut stream in [watch, renewals] {
         assert_eq!(stream.next::<WatchResponse>().await.map_err(|(code, _)| code), Err(14));

@@ -61,7 +61,8 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     servers.json(1, "kv/compaction", &json!({"revision": 50})).await.expect("the revision exists");
     let token = add_users(servers).await;
     let contents = async |token: &str| {
-        let call = async |path, request| servers.json_with(1, path, Some(token), &request).await.expect(path);
+        let call =
+            async |path, request| servers.json_with_token(1, path, Some(token), &request).await.expect(path);
         let range = call("kv/range", json!({"key": "AA==", "range_end": "AA=="})).await;
         let leases = call("lease/leases", json!({})).await;
         let role = call("auth/role/get", json!({"role": "writer"})).await;

@@ -18,11 +18,11 @@ pub(super) const CASES: &[Scenario] = &[
 ];
 
 /// Writes over gRPC until the server accepts no more calls.
-async fn write_over_grpc(client: &Client, acknowledged: &Cell<i64>) {
+async fn write_over_grpc(client: &Client, ack_count: &Cell<i64>) {
     while let Ok(mut call) = client.try_open("etcdserverpb.KV/Put", &[]).await {
         call.send_body(framed(&PutRequest { key: "count".into(), ..PutRequest::default() }).into());
         match call.next::<PutResponse>().await {
-            Ok(_) => acknowledged.set(acknowledged.get() + 1),
+            Ok(_) => ack_count.set(ack_count.get() + 1),
             // GOAWAY says that the server has not accepted the call.
             Err((_, error)) => return assert!(error.contains("not a result of an error"), "{error}"),
         }
@@ -30,14 +30,14 @@ async fn write_over_grpc(client: &Client, acknowledged: &Cell<i64>) {
 }
 
 /// Writes as `kv txn` does, until the server has refused the write for a while.
-async fn write_natively(cluster: &Cluster, acknowledged: &Cell<i64>) {
+async fn write_natively(cluster: &Cluster, ack_count: &Cell<i64>) {
     let put = Put { key: "count".into(), value: Some("".into()), lease: Some(0), previous: false };
     let execute = async |node: &NodeClient| {
         node.execute(labrpc::context(), Command::Do(Operation::Put(put.clone()))).await
     };
     loop {
         match cluster.send_once(Instant::now() + Duration::from_secs(3), execute).await {
-            Ok(_) => acknowledged.set(acknowledged.get() + 1),
+            Ok(_) => ack_count.set(ack_count.get() + 1),
             Err(error) => return assert_ne!(error, NodeError::Unknown),
         }
     }
@@ -46,25 +46,25 @@ async fn write_natively(cluster: &Cluster, acknowledged: &Cell<i64>) {
 async fn every_write_is_acknowledged_or_has_no_effect(servers: &Servers) {
     servers.start_all(|_| {}).await;
 
-    let acknowledged = Cell::new(0);
+    let ack_count = Cell::new(0);
     let client = servers.etcd(1).await;
     let cluster = Cluster::new(vec![servers.address(1)], Options::default());
     let range = RangeRequest { key: "count".into(), ..RangeRequest::default() };
     while client.call::<RangeResponse>("etcdserverpb.KV/Range", &range).await.is_err() {}
     let stop = async {
-        while acknowledged.get() < 200 {
+        while ack_count.get() < 200 {
             sleep(Duration::from_millis(1)).await;
         }
         servers.stop(1).await;
     };
     futures::join!(
-        join_all((0..8).map(|_| write_over_grpc(&client, &acknowledged))),
-        join_all((0..8).map(|_| write_natively(&cluster, &acknowledged))),
+        join_all((0..8).map(|_| write_over_grpc(&client, &ack_count))),
+        join_all((0..8).map(|_| write_natively(&cluster, &ack_count))),
         stop
     );
 
     let response = servers.json(2, "kv/range", &serde_json::json!({"key": "Y291bnQ="})).await;
-    assert_eq!(response.expect("a majority is running")["kvs"][0]["version"], acknowledged.get().to_string());
+    assert_eq!(response.expect("a majority is running")["kvs"][0]["version"], ack_count.get().to_string());
 }
 
 async fn streams_and_lock_waiters_are_sent_to_another_server(servers: &Servers) {

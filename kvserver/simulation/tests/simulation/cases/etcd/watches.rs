@@ -31,15 +31,15 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
     let client = servers.etcd(1).await;
     put(&client, "a", vec![1]).await;
     let mut stream = client.open("etcdserverpb.Watch/Watch").await;
-    let watch_on =
+    let watch_request =
         |key: &'static str| WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
-    create(&mut stream, WatchCreateRequest { start_revision: 1, ..watch_on("a") });
+    create(&mut stream, WatchCreateRequest { start_revision: 1, ..watch_request("a") });
     let created = next(&mut stream).await;
     assert_eq!((created.watch_id, created.created), (0, true));
     assert_eq!(next(&mut stream).await.events.len(), 1);
-    create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_on("b") });
+    create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_request("b") });
     assert_eq!(next(&mut stream).await.watch_id, 5);
-    create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_on("c") });
+    create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_request("c") });
     let refusal = next(&mut stream).await;
     assert_eq!((refusal.watch_id, refusal.created, refusal.canceled), (-1, true, true));
     // Another key has changed, and all watches have received all of their events.
