@@ -134,14 +134,15 @@ fn mutants_are_selected_by_name_or_number() {
     let ids = || ["01-votes-twice", "15-commits-by-counting", "100-old-install"].map(str::to_owned).to_vec();
     let select = |name: &str| corpus::select(ids(), |id| id, &[name.to_owned()], "mutant");
     assert_eq!(select("15"), Ok(vec!["15-commits-by-counting".to_owned()]));
+    assert_eq!(select("15-a-former-name"), Ok(vec!["15-commits-by-counting".to_owned()]));
     assert_eq!(select("1"), Ok(vec!["01-votes-twice".to_owned()]));
     assert_eq!(select("100-old-install"), Ok(vec!["100-old-install".to_owned()]));
     assert_eq!(corpus::select(ids(), |id| id, &[], "mutant").map(|selected| selected.len()), Ok(3));
     for (name, expected) in [
         ("votes-twice", "unknown mutant `votes-twice`; did you mean 01-votes-twice?"),
         (
-            "15-commit-by-counting",
-            "unknown mutant `15-commit-by-counting`; did you mean 15-commits-by-counting?",
+            "51-commits-by-counting",
+            "unknown mutant `51-commits-by-counting`; did you mean 15-commits-by-counting?",
         ),
         ("77", "unknown mutant `77`; valid names range from 01-votes-twice to 100-old-install"),
         ("", "unknown mutant ``; valid names range from 01-votes-twice to 100-old-install"),

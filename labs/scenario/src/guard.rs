@@ -8,7 +8,7 @@
 //! This module never kills a thread and never joins a stuck one.
 
 use crate::endless_loops;
-use crate::panics::{self, RUN_THREAD_PREFIX};
+use crate::panics::{self, Panic, RUN_THREAD_PREFIX};
 use crate::scenario::{Ending, Run};
 use crate::thread_errors::StuckThread;
 use crate::watchdog;
@@ -170,7 +170,7 @@ fn start<T: Send + 'static>(
         let protection = is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
         // The first use of the budget generates hash map keys.
         labrpc_interpose::hide_first_hash(|| labrpc_sim::with_budget(|| ()));
-        let result = panics::catch(action);
+        let result = panics::catch(action).map_err(|Panic(message)| GuardError::KitPanic(message));
         let result = GIVE_UP_REASON.take().map_or(result, |reason| Err(GuardError::NoProgress(reason)));
         drop(protection);
         labrpc_sim::count_turns(None);

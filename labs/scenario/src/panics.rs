@@ -1,6 +1,5 @@
 //! Captures panics on the threads that execute runs. They belong in reports, not on the terminal.
 
-use crate::guard::GuardError;
 use crate::supervisor;
 use crate::supervisor::FAILURE_EXIT_CODE;
 use labrpc::{NotImplemented, panic_message};
@@ -38,9 +37,11 @@ pub(crate) fn install_hook() {
     }));
 }
 
-/// Runs `action`. If it panics, the error contains the panic message with its location.
-pub(crate) fn catch<T>(action: impl FnOnce() -> T) -> Result<T, GuardError> {
-    panic::catch_unwind(panic::AssertUnwindSafe(action)).map_err(|payload| {
-        GuardError::KitPanic(LAST_PANIC.take().unwrap_or_else(|| panic_message(&*payload).to_owned()))
-    })
+/// The message of a panic, with its location.
+pub(crate) struct Panic(pub(crate) String);
+
+/// Runs `action`, and catches its panic.
+pub(crate) fn catch<T>(action: impl FnOnce() -> T) -> Result<T, Panic> {
+    panic::catch_unwind(panic::AssertUnwindSafe(action))
+        .map_err(|payload| Panic(LAST_PANIC.take().unwrap_or_else(|| panic_message(&*payload).to_owned())))
 }
