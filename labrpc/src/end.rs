@@ -25,7 +25,7 @@ pub trait Wire {
 pub struct End<Req, Resp> {
     me: Node,
     /// Returns the stamp of the sender's last record.
-    last: Rc<dyn Fn() -> Option<Stamp>>,
+    last_stamp: Rc<dyn Fn() -> Option<Stamp>>,
     link: Link<Req, Resp>,
 }
 
@@ -57,17 +57,17 @@ where
 {
     /// Creates an endpoint for `me` on a network that carries bytes. `last` returns the stamp of the sender's last
     /// record.
-    pub fn over_wire(me: Node, last: Rc<dyn Fn() -> Option<Stamp>>, wire: Rc<dyn Wire>) -> Self {
-        End { me, last, link: Link::Wire(wire, PhantomData) }
+    pub fn over_wire(me: Node, last_stamp: Rc<dyn Fn() -> Option<Stamp>>, wire: Rc<dyn Wire>) -> Self {
+        End { me, last_stamp, link: Link::Wire(wire, PhantomData) }
     }
 
     /// Creates an endpoint for `me` on a TCP connection.
     pub fn over_tcp(
         me: Node,
-        last: Rc<dyn Fn() -> Option<Stamp>>,
+        last_stamp: Rc<dyn Fn() -> Option<Stamp>>,
         connection: tcp::Connection<Req, Resp>,
     ) -> Self {
-        End { me, last, link: Link::Tcp(Rc::new(connection)) }
+        End { me, last_stamp, link: Link::Tcp(Rc::new(connection)) }
     }
 
     /// Makes a call with a stamp chosen by the caller, and returns the response together with its stamp.
@@ -108,7 +108,7 @@ impl<Req, Resp> Clone for End<Req, Resp> {
             Link::Wire(wire, marker) => Link::Wire(wire.clone(), *marker),
             Link::Tcp(connection) => Link::Tcp(connection.clone()),
         };
-        End { me: self.me, last: self.last.clone(), link }
+        End { me: self.me, last_stamp: self.last_stamp.clone(), link }
     }
 }
 
@@ -121,7 +121,7 @@ where
     type Resp = Resp;
 
     async fn call(&self, _: Context, request: Req) -> Result<Resp, RpcError> {
-        let (_, response) = self.call_stamped((self.last)(), request).await?;
+        let (_, response) = self.call_stamped((self.last_stamp)(), request).await?;
         Ok(response)
     }
 }

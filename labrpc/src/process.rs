@@ -70,7 +70,7 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 /// Ports outside the operating systems' ephemeral ranges, so they stay free until a server binds them.
 const PORTS: Range<u16> = 10_000..32_768;
 /// A counter for the ports tried by this process, starting at a random value. No port is returned twice.
-static PORTS_TRIED: LazyLock<Mutex<u64>> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
+static PORT_COUNTER: LazyLock<Mutex<u64>> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
 
 /// Returns `count` free addresses on this machine. No other call returns a port between two of them, so the caller may pass
 /// the first to a program that searches upwards for free ports.
@@ -78,14 +78,14 @@ static PORTS_TRIED: LazyLock<Mutex<u64>> = LazyLock::new(|| (RandomState::new().
 /// # Errors
 /// Returns an error if there are not enough free ports.
 pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
-    let mut tried = PORTS_TRIED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut port_counter = PORT_COUNTER.lock().unwrap_or_else(PoisonError::into_inner);
     // Start over early rather than wrap around in the middle of a range.
-    if *tried % PORTS.len() as u64 + 2 * count as u64 > PORTS.len() as u64 {
-        *tried = 0;
+    if *port_counter % PORTS.len() as u64 + 2 * count as u64 > PORTS.len() as u64 {
+        *port_counter = 0;
     }
     let mut next = || {
-        let offset = *tried % PORTS.len() as u64;
-        *tried += 1;
+        let offset = *port_counter % PORTS.len() as u64;
+        *port_counter += 1;
         TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16))
     };
     // Hold all sockets until enough have been found.

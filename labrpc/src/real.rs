@@ -126,10 +126,10 @@ impl RealHost {
         node: Node,
         incarnation: u32,
         options: HostOptions,
-        traced: bool,
+        is_traced: bool,
     ) -> io::Result<Rc<RealHost>> {
         RealHost::build(None, options, |clock| {
-            Recorder::new(Rc::new(TracingSink { clock, enabled: traced }), node, incarnation)
+            Recorder::new(Rc::new(TracingSink { clock, enabled: is_traced }), node, incarnation)
         })
     }
 

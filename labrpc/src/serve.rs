@@ -84,7 +84,7 @@ pub fn context() -> Context {
 /// The [`Handler`] of a tarpc service, for the simulated network or for TCP.
 pub struct ServiceHandler<S> {
     me: Node,
-    last: Rc<dyn Fn() -> Option<Stamp>>,
+    last_stamp: Rc<dyn Fn() -> Option<Stamp>>,
     service: S,
     /// The node at the other end, if known.
     peer: Option<Node>,
@@ -96,8 +96,8 @@ where
 {
     /// Serves `service` (the result of the generated `serve()`) as node `me`. `last` returns the stamp of that node's
     /// last record.
-    pub fn new(me: Node, last: Rc<dyn Fn() -> Option<Stamp>>, service: S) -> Self {
-        ServiceHandler { me, last, service, peer: None }
+    pub fn new(me: Node, last_stamp: Rc<dyn Fn() -> Option<Stamp>>, service: S) -> Self {
+        ServiceHandler { me, last_stamp, service, peer: None }
     }
 
     /// Returns a copy of the handler for a connection to `peer`. The copy rejects requests that claim to come from
@@ -114,7 +114,7 @@ where
             return Err(ServerError::new(ErrorKind::PermissionDenied, message));
         }
         let incoming = Incoming { from: request.from, stamp: request.stamp };
-        let serving = async {
+        let serve_future = async {
             let mut response = pin!(self.service.clone().serve(context(), request.body));
             let response = poll_fn(|cx| match response.as_mut().poll(cx) {
                 Poll::Pending => REPLY
@@ -125,8 +125,8 @@ where
             Ok((response.await?, REPLY.with(|reply| (reply.stamp.get(), reply.may_wait.get()))))
         };
         let (body, (stamp, may_wait)) =
-            INCOMING.scope(incoming, REPLY.scope(ReplyOptions::default(), serving)).await?;
-        Ok((Packet { from: self.me, stamp: stamp.or_else(|| (self.last)()), body }, may_wait))
+            INCOMING.scope(incoming, REPLY.scope(ReplyOptions::default(), serve_future)).await?;
+        Ok((Packet { from: self.me, stamp: stamp.or_else(|| (self.last_stamp)()), body }, may_wait))
     }
 }
 
@@ -134,7 +134,7 @@ impl<S: Clone> Clone for ServiceHandler<S> {
     fn clone(&self) -> Self {
         ServiceHandler {
             me: self.me,
-            last: self.last.clone(),
+            last_stamp: self.last_stamp.clone(),
             service: self.service.clone(),
             peer: self.peer,
         }

@@ -27,7 +27,7 @@ impl<T> SharedCell<T> {
     /// Panics if it is mutably borrowed.
     #[track_caller]
     pub fn borrow(&self) -> Ref<'_, T> {
-        let borrowed = self.cell.try_borrow().unwrap_or_else(|_| self.still_borrowed());
+        let borrowed = self.cell.try_borrow().unwrap_or_else(|_| self.panic_already_borrowed());
         self.borrowed_at.set(Some(Location::caller()));
         borrowed
     }
@@ -38,13 +38,13 @@ impl<T> SharedCell<T> {
     /// Panics if it is borrowed.
     #[track_caller]
     pub fn borrow_mut(&self) -> RefMut<'_, T> {
-        let borrowed = self.cell.try_borrow_mut().unwrap_or_else(|_| self.still_borrowed());
+        let borrowed = self.cell.try_borrow_mut().unwrap_or_else(|_| self.panic_already_borrowed());
         self.borrowed_at.set(Some(Location::caller()));
         borrowed
     }
 
     #[track_caller]
-    fn still_borrowed(&self) -> ! {
+    fn panic_already_borrowed(&self) -> ! {
         let at = self.borrowed_at.get().unwrap_or(Location::caller());
         panic!("{}:{}{STILL_BORROWED}", at.file(), at.line())
     }

@@ -52,7 +52,7 @@ const KIT_DIRS: [&str; 8] = [
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn code(files: &Files) -> anyhow::Result<String> {
-    hash_files(files, |path| is_in(path, &CODE_DIRS) && !is_in(path, &EXCLUDED))
+    hash_files(files, |path| is_in_folders(path, &CODE_DIRS) && !is_in_folders(path, &EXCLUDED))
 }
 
 /// Returns the hash of the kit: the code that affects a run and is not written by students.
@@ -60,10 +60,10 @@ pub fn code(files: &Files) -> anyhow::Result<String> {
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn kit(files: &Files) -> anyhow::Result<String> {
-    hash_files(files, |path| is_in(path, &KIT_DIRS) && !is_in(path, &EXCLUDED))
+    hash_files(files, |path| is_in_folders(path, &KIT_DIRS) && !is_in_folders(path, &EXCLUDED))
 }
 
-fn is_in(path: &str, folders: &[&str]) -> bool {
+fn is_in_folders(path: &str, folders: &[&str]) -> bool {
     folders.iter().any(|folder| path.starts_with(folder))
 }
 

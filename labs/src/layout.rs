@@ -18,12 +18,12 @@ fn wrap(text: &str, options: Options<'_>) -> String {
     let mut is_quoted = false;
     let words: Vec<&str> = text.split([' ', '\n']).filter(|word| !word.is_empty()).collect();
     let words = words.join(" ");
-    let protected = words.chars().map(|character| {
+    let unbreakable_text = words.chars().map(|character| {
         is_quoted ^= character == '`';
         if is_quoted && character == ' ' { NO_BREAK_SPACE } else { character }
     });
     let options = options.break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(&protected.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
+    textwrap::fill(&unbreakable_text.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
 }
 
 /// Adds a row with a label and wrapped text. Consecutive rows with the same label print it only once. The width leaves

@@ -148,19 +148,19 @@ pub(crate) fn trace_rows(result: &RunLine) -> String {
 
 /// Returns the absolute path of the file. Its directory must be writable.
 pub(crate) fn writable_file(path: &Path) -> Result<PathBuf, CliError> {
-    let unwritable = |error: std::io::Error| {
+    let write_error = |error: std::io::Error| {
         CliError::usage(format!(
             "cannot write the trace to {}: {error}. Choose another file with --trace",
             path.display()
         ))
     };
-    let absolute = std::path::absolute(path).map_err(unwritable)?;
-    if absolute.is_dir() {
+    let absolute_path = std::path::absolute(path).map_err(write_error)?;
+    if absolute_path.is_dir() {
         return Err(CliError::usage(format!(
             "--trace expects a file, but {} is a directory: add a file name, for example run.jsonl",
             path.display()
         )));
     }
-    tempfile::tempfile_in(absolute.parent().unwrap_or(Path::new("/"))).map_err(unwritable)?;
-    Ok(absolute)
+    tempfile::tempfile_in(absolute_path.parent().unwrap_or(Path::new("/"))).map_err(write_error)?;
+    Ok(absolute_path)
 }

@@ -145,7 +145,7 @@ pub fn suites(workspace: &Workspace, tests: &[String]) -> Result<Vec<Suite>, Cli
 
 /// Returns the suite of the test program at `path`.
 pub(crate) fn suite_at(path: &Path) -> Result<Vec<Suite>, CliError> {
-    let path = absolute(path)?;
+    let path = absolute_path(path)?;
     let shown_path = path.display();
     if !path.is_file() {
         return Err(CliError::usage(format!(
@@ -200,8 +200,8 @@ pub(crate) fn find_scenario<'a>(suites: &'a [Suite], query: &str) -> Result<(&'a
             .iter()
             .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario.name.as_str())))
     };
-    if let Some(exact) = candidates().find(|(_, name)| *name == query) {
-        return Ok(exact);
+    if let Some(exact_match) = candidates().find(|(_, name)| *name == query) {
+        return Ok(exact_match);
     }
     let matches: Vec<(&Suite, &str)> = candidates().filter(|(_, name)| name.starts_with(query)).collect();
     match &matches[..] {
@@ -334,7 +334,7 @@ fn writable_dir(directory: &Path) -> Result<PathBuf, CliError> {
 }
 
 /// Makes a path from the command line absolute.
-pub(crate) fn absolute(path: &Path) -> Result<PathBuf, CliError> {
+pub(crate) fn absolute_path(path: &Path) -> Result<PathBuf, CliError> {
     std::path::absolute(path)
         .map_err(|error| CliError::usage(format!("invalid path {}: {error}", path.display())))
 }

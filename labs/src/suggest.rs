@@ -65,11 +65,11 @@ pub fn nearest(query: &str, names: &[String]) -> Vec<String> {
             strsim::damerau_levenshtein(&query, &prefix).min(strsim::damerau_levenshtein(&query, name));
         (substring_bonus > 0.0 || typos * 4 <= length).then_some(substring_bonus + similarity)
     };
-    let mut scored: Vec<(f64, &String)> =
+    let mut scored_names: Vec<(f64, &String)> =
         names.iter().filter_map(|name| Some((score(name)?, name))).collect();
-    scored.sort_by(|(left, name), (right, other)| right.total_cmp(left).then(name.cmp(other)));
+    scored_names.sort_by(|(left, name), (right, other)| right.total_cmp(left).then(name.cmp(other)));
     // Names that are much less similar than the best match are omitted.
-    let threshold = scored.first().map_or(1.0, |(best, _)| (best - 0.08).max(0.7));
-    scored.retain(|(score, _)| *score >= threshold);
-    scored.into_iter().take(3).map(|(_, name)| name.clone()).collect()
+    let threshold = scored_names.first().map_or(1.0, |(best, _)| (best - 0.08).max(0.7));
+    scored_names.retain(|(score, _)| *score >= threshold);
+    scored_names.into_iter().take(3).map(|(_, name)| name.clone()).collect()
 }

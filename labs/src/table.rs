@@ -88,17 +88,17 @@ pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
     let sorted: BTreeSet<(&str, Option<u32>, &str)> = ids.map(split).collect();
     let mut groups: Vec<Vec<(&str, Option<u32>, &str)>> = Vec::new();
     for id in sorted {
-        let follows = |last: &(&str, Option<u32>, &str)| {
+        let is_consecutive = |last: &(&str, Option<u32>, &str)| {
             last.0 == id.0 && last.1.is_some() && id.1 == last.1.map(|number| number + 1)
         };
         match groups.last_mut() {
-            Some(group) if group.last().is_some_and(follows) => group.push(id),
+            Some(group) if group.last().is_some_and(is_consecutive) => group.push(id),
             _ => groups.push(vec![id]),
         }
     }
     let text = |group: &Vec<(&str, Option<u32>, &str)>| match &group[..] {
         [first, _, .., last] => format!("{}–{}", first.2, last.2),
-        short => short.iter().map(|id| id.2).collect::<Vec<_>>().join(" "),
+        short_range => short_range.iter().map(|id| id.2).collect::<Vec<_>>().join(" "),
     };
     groups.iter().map(text).collect::<Vec<_>>().join(" ")
 }
@@ -108,7 +108,7 @@ pub fn abbreviate_seeds(seeds: &[u64]) -> String {
     let runs = seeds.chunk_by(|previous, next| previous.checked_add(1) == Some(*next));
     let text = |run: &[u64]| match run {
         [first, _, .., last] => format!("{first}–{last}"),
-        short => short.iter().map(u64::to_string).collect::<Vec<_>>().join(", "),
+        short_range => short_range.iter().map(u64::to_string).collect::<Vec<_>>().join(", "),
     };
     runs.map(text).collect::<Vec<_>>().join(", ")
 }

@@ -12,7 +12,7 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 const MIN_STACK_BYTES: usize = 32 << 10;
 
 /// Runs `call`, which calls the system allocator, and adds `bytes` to the count.
-fn counted<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
+fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
     STATE.with(|state| {
         if !state.enabled.get() {
             return call();
@@ -29,9 +29,9 @@ fn counted<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
         if allocated > state.memory_limit.get() {
             park_forever(Stuck::Memory);
         }
-        state.allocating.set(true);
+        state.in_allocator.set(true);
         let result = call();
-        state.allocating.set(false);
+        state.in_allocator.set(false);
         result
     })
 }
@@ -40,22 +40,22 @@ fn counted<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.
-        counted(layout.size() as isize, || unsafe { System.alloc(layout) })
+        count_allocation(layout.size() as isize, || unsafe { System.alloc(layout) })
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.
-        counted(layout.size() as isize, || unsafe { System.alloc_zeroed(layout) })
+        count_allocation(layout.size() as isize, || unsafe { System.alloc_zeroed(layout) })
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         // SAFETY: guaranteed by the caller.
-        counted(-(layout.size() as isize), || unsafe { System.dealloc(pointer, layout) });
+        count_allocation(-(layout.size() as isize), || unsafe { System.dealloc(pointer, layout) });
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         let growth = size as isize - layout.size() as isize;
         // SAFETY: guaranteed by the caller.
-        counted(growth, || unsafe { System.realloc(pointer, layout, size) })
+        count_allocation(growth, || unsafe { System.realloc(pointer, layout, size) })
     }
 }

@@ -69,9 +69,9 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
     STATE.with(|state| {
         if !state.enabled.get() {
-            type Real = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
+            type RealFunction = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
             // SAFETY: guaranteed by the caller.
-            return unsafe { real!(c"getrandom" as Real)(buffer, length, flags) };
+            return unsafe { real!(c"getrandom" as RealFunction)(buffer, length, flags) };
         }
         // SAFETY: the caller provides a buffer of this length.
         let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
@@ -98,9 +98,9 @@ unsafe extern "C" fn clock_nanosleep(
         note_misuse(Misuse::Sleep(Duration::new(time.tv_sec as u64, time.tv_nsec as u32)));
         return 0;
     }
-    type Real = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
+    type RealFunction = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
     // SAFETY: guaranteed by the caller.
-    unsafe { real!(c"clock_nanosleep" as Real)(clock, flags, time, remaining) }
+    unsafe { real!(c"clock_nanosleep" as RealFunction)(clock, flags, time, remaining) }
 }
 
 #[unsafe(no_mangle)]
@@ -109,22 +109,23 @@ unsafe extern "C" fn nanosleep(time: *const timespec, remaining: *mut timespec) 
     unsafe { clock_nanosleep(libc::CLOCK_REALTIME, 0, time, remaining) }
 }
 
-type Start = extern "C" fn(*mut c_void) -> *mut c_void;
+type StartRoutine = extern "C" fn(*mut c_void) -> *mut c_void;
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_create(
     thread: *mut pthread_t,
     attributes: *const pthread_attr_t,
-    start: Start,
+    start: StartRoutine,
     argument: *mut c_void,
 ) -> c_int {
     if STATE.with(forbids_blocking) {
         note_misuse(Misuse::Thread);
         return libc::EAGAIN;
     }
-    type Real = unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Start, *mut c_void) -> c_int;
+    type RealFunction =
+        unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, StartRoutine, *mut c_void) -> c_int;
     // SAFETY: guaranteed by the caller.
-    unsafe { real!(c"pthread_create" as Real)(thread, attributes, start, argument) }
+    unsafe { real!(c"pthread_create" as RealFunction)(thread, attributes, start, argument) }
 }
 
 /// The standard library uses this function to wait for locks, and some crates use it to get random bytes. The C
@@ -139,9 +140,10 @@ unsafe extern "C" fn syscall(
     arg5: c_long,
     arg6: c_long,
 ) -> c_long {
-    type Real = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
+    type RealFunction =
+        unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
     // SAFETY: this is the function's type.
-    let real = unsafe { real!(c"syscall" as Real) };
+    let real = unsafe { real!(c"syscall" as RealFunction) };
     if number == libc::SYS_getrandom && STATE.with(|state| state.enabled.get()) {
         // SAFETY: guaranteed by the caller.
         return unsafe { getrandom(arg1 as *mut c_void, arg2 as size_t, arg3 as c_uint) as c_long };
@@ -253,7 +255,7 @@ impl ThreadMonitor {
 
 extern "C" fn on_stop(_: c_int) {
     // The report allocates memory, which is impossible inside the allocator. The monitor will send another signal.
-    if STATE.with(|state| state.enabled.get() && !state.allocating.get()) {
+    if STATE.with(|state| state.enabled.get() && !state.in_allocator.get()) {
         park_forever(Stuck::Loop);
     }
 }
@@ -270,11 +272,11 @@ pub(crate) fn stack_is_full() {
 
 extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // SAFETY: the kernel fills in this structure.
-    let (raised, address) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
+    let (was_raised, address) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
     let number = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
     if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack.get())) {
         let is_stack_overflow =
-            signal == libc::SIGSEGV && (raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
+            signal == libc::SIGSEGV && (was_raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
         park_forever(if is_stack_overflow { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[number].1) });
     }
     // The fault did not occur in a run. Restore the previous handler, which receives the signal when the fault recurs.
@@ -351,7 +353,7 @@ pub fn fork() -> std::io::Result<bool> {
 }
 
 /// Returns whether crates that look up `getrandom` by name get this crate's implementation.
-pub(crate) fn random_bytes_are_ours() -> bool {
+pub(crate) fn is_getrandom_interposed() -> bool {
     // SAFETY: the name is null-terminated.
     let symbol = unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"getrandom".as_ptr()) };
     std::ptr::eq(symbol, getrandom as *const c_void)

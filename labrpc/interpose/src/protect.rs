@@ -83,5 +83,5 @@ fn test_this_thread() -> Guarantee {
     let refused = std::thread::Builder::new().spawn(|| ()).is_err();
     forbid_blocking(false);
     let threads = refused && take_misuse().is_some();
-    Guarantee { clock, randomness: platform::random_bytes_are_ours(), hash_order, threads }
+    Guarantee { clock, randomness: platform::is_getrandom_interposed(), hash_order, threads }
 }

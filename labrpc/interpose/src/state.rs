@@ -56,7 +56,7 @@ pub(crate) struct State {
     /// Maximum time to wait for a lock.
     pub(crate) lock_wait: Cell<Duration>,
     /// Whether the thread is inside the system allocator.
-    pub(crate) allocating: Cell<bool>,
+    pub(crate) in_allocator: Cell<bool>,
     pub(crate) on_stuck: Cell<Option<OnStuck>>,
     /// The lowest address of the thread's stack.
     pub(crate) stack: Cell<usize>,
@@ -74,7 +74,7 @@ thread_local! {
         memory_limit: Cell::new(isize::MAX),
         total_allocated: Cell::new(0),
         lock_wait: Cell::new(Duration::MAX),
-        allocating: Cell::new(false),
+        in_allocator: Cell::new(false),
         on_stuck: Cell::new(None),
         stack: Cell::new(0),
     } };

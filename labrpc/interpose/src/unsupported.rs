@@ -44,6 +44,6 @@ pub(crate) fn end() {}
 
 pub(crate) fn stack_is_full() {}
 
-pub(crate) fn random_bytes_are_ours() -> bool {
+pub(crate) fn is_getrandom_interposed() -> bool {
     false
 }

@@ -13,12 +13,12 @@ use std::sync::{Condvar, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Set for a process that only runs [`first_waits`].
+/// Set for a process that only runs [`race_first_waits`].
 const FIRST_WAITS_VAR: &str = "RAFTLAB_FIRST_WAITS";
 
 fn main() -> ExitCode {
     if std::env::var_os(FIRST_WAITS_VAR).is_some() {
-        first_waits();
+        race_first_waits();
         return ExitCode::SUCCESS;
     }
     let portable: [(&str, fn()); 2] = [
@@ -27,13 +27,13 @@ fn main() -> ExitCode {
     ];
     let linux_only: [(&str, fn()); 12] = [
         ("exit_is_intercepted", process_exit),
-        ("the_guarantee_is_complete", guarantee),
-        ("clocks_show_virtual_time", clocks),
+        ("the_guarantee_is_complete", guarantee_is_complete),
+        ("clocks_show_virtual_time", clocks_show_virtual_time),
         ("the_seed_determines_random_bytes", randomness),
-        ("a_sleep_is_detected_and_takes_no_time", sleeping),
+        ("a_sleep_is_detected_and_takes_no_time", sleep_is_detected),
         ("no_thread_can_be_started", thread_spawn),
         ("a_misuse_while_other_threads_take_backtraces", concurrent_backtraces),
-        ("a_timed_wait_is_detected", waiting),
+        ("a_timed_wait_is_detected", timed_wait_is_detected),
         ("a_deadlock_is_detected", deadlock),
         ("memory_is_counted", memory),
         ("infinite_loops_and_recursion_are_detected", infinite_loop_and_recursion),
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
 }
 
 /// Two threads perform the process's first waits at the same time.
-fn first_waits() {
+fn race_first_waits() {
     static READY: AtomicUsize = AtomicUsize::new(0);
     let wait = || {
         READY.fetch_add(1, Ordering::SeqCst);
@@ -79,7 +79,7 @@ fn concurrent_first_waits() {
 const LIMITS: Limits = Limits { memory: 1 << 26, lock_wait: Duration::from_millis(50) };
 
 /// Runs `action` on a new, protected thread.
-fn protected<T: Send + 'static>(seed: u64, action: impl FnOnce() -> T + Send + 'static) -> T {
+fn run_protected<T: Send + 'static>(seed: u64, action: impl FnOnce() -> T + Send + 'static) -> T {
     let action = move || {
         let _protected = protect(seed, LIMITS, |_, _| ());
         action()
@@ -118,12 +118,12 @@ fn run_until_stuck(action: impl FnOnce() + Send + 'static) -> (Stuck, String) {
     }
 }
 
-fn guarantee() {
+fn guarantee_is_complete() {
     assert!(Guarantee::test().is_complete(), "{:?}", Guarantee::test());
 }
 
-fn clocks() {
-    protected(1, || {
+fn clocks_show_virtual_time() {
+    run_protected(1, || {
         let instant = Instant::now();
         let time = SystemTime::now();
         set_now(2_500_000_001);
@@ -139,15 +139,15 @@ fn sample_randomness() -> (Vec<u32>, u64) {
 }
 
 fn randomness() {
-    assert_eq!(protected(5, sample_randomness), protected(5, sample_randomness));
-    let first = protected(5, sample_randomness);
-    let second = protected(6, sample_randomness);
+    assert_eq!(run_protected(5, sample_randomness), run_protected(5, sample_randomness));
+    let first = run_protected(5, sample_randomness);
+    let second = run_protected(6, sample_randomness);
     assert!(first.0 != second.0 && first.1 != second.1);
 }
 
-fn sleeping() {
+fn sleep_is_detected() {
     let start = Instant::now();
-    let misuse = protected(1, || {
+    let misuse = run_protected(1, || {
         forbid_blocking(true);
         thread::sleep(Duration::from_secs(3_600));
         forbid_blocking(false);
@@ -162,7 +162,7 @@ fn sleeping() {
 }
 
 fn thread_spawn() {
-    let misuse = protected(1, || {
+    let misuse = run_protected(1, || {
         let allowed = thread::Builder::new().spawn(|| 7).map(thread::JoinHandle::join);
         forbid_blocking(true);
         let refused = thread::Builder::new().spawn(|| 7).is_err();
@@ -217,8 +217,8 @@ fn concurrent_backtraces() {
     assert_eq!(misuse, [Some(Misuse::Sleep(Duration::from_secs(1))); 10]);
 }
 
-fn waiting() {
-    let misuse = protected(1, || {
+fn timed_wait_is_detected() {
+    let misuse = run_protected(1, || {
         forbid_blocking(true);
         let (_sender, receiver) = mpsc::channel::<()>();
         let timed_out = receiver.recv_timeout(Duration::from_secs(3_600)).is_err();
@@ -227,7 +227,7 @@ fn waiting() {
     });
     assert_eq!(misuse, (true, Some(Misuse::Wait)));
     // The standard library waits with an absolute deadline, whereas this crate uses a relative timeout.
-    let misuse = protected(1, || {
+    let misuse = run_protected(1, || {
         forbid_blocking(true);
         let condition = (parking_lot::Mutex::new(()), parking_lot::Condvar::new());
         let hour = Duration::from_secs(3_600);
@@ -268,7 +268,7 @@ fn memory() {
     assert_eq!(reason, Stuck::Memory);
     assert!(backtrace.contains("interpose.rs"), "{backtrace}");
     // Freed memory does not count.
-    protected(1, || (0..1_000).for_each(|_| drop(std::hint::black_box(vec![1_u8; 1 << 20]))));
+    run_protected(1, || (0..1_000).for_each(|_| drop(std::hint::black_box(vec![1_u8; 1 << 20]))));
 }
 
 fn recurse_forever(number: u64) -> u64 {
@@ -292,18 +292,22 @@ fn infinite_loop_and_recursion() {
 }
 
 /// Allocates at every recursion depth.
-fn holding(depth: u64) -> u64 {
+fn recurse_and_allocate(depth: u64) -> u64 {
     if std::hint::black_box(depth) == 0 {
         return 0;
     }
     let padding = std::hint::black_box([1_u8; 512]);
     let allocation = std::hint::black_box(vec![padding[0]; 24]);
-    holding(depth + 1) + allocation.len() as u64
+    recurse_and_allocate(depth + 1) + allocation.len() as u64
 }
 
 /// Starts the same recursion below `frames` small stack frames.
 fn recurse_after_frames(frames: u64) -> u64 {
-    if std::hint::black_box(frames) == 0 { holding(1) } else { recurse_after_frames(frames - 1) + 1 }
+    if std::hint::black_box(frames) == 0 {
+        recurse_and_allocate(1)
+    } else {
+        recurse_after_frames(frames - 1) + 1
+    }
 }
 
 /// Where the stack overflows depends on where the recursion starts; in some of these runs, it overflows inside the
@@ -326,6 +330,6 @@ fn other_threads() {
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970")
             > Duration::from_secs(1)
     );
-    let fresh = || thread::spawn(sample_randomness).join().expect("the thread does not panic");
-    assert_ne!(fresh(), fresh());
+    let sample_on_new_thread = || thread::spawn(sample_randomness).join().expect("the thread does not panic");
+    assert_ne!(sample_on_new_thread(), sample_on_new_thread());
 }

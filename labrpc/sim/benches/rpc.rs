@@ -61,7 +61,7 @@ impl Service for BenchServer {
             let received =
                 Event::Recv { kind: Kind::AppendRequest, from, term: 3, armed: vec![], says: None };
             recorder.record(received, Some(STATE), incoming.stamp);
-            recorder.record(sent(Kind::AppendReply, from), None, None);
+            recorder.record(send_event(Kind::AppendReply, from), None, None);
         }
         message.commit
     }
@@ -77,14 +77,20 @@ const STATE: State = State {
     last_term: 0,
 };
 
-fn sent(kind: Kind, to: Server) -> Event {
+fn send_event(kind: Kind, to: Server) -> Event {
     Event::Send { kind, to, term: 3, votes_for: None, match_index: None, says: None }
 }
 
 type Benchmark = (fn(u64) -> Duration, bool);
 
 fn main() {
-    let kinds: [Benchmark; 5] = [(bare, false), (rpc, false), (judged, false), (rpc, true), (judged, true)];
+    let kinds: [Benchmark; 5] = [
+        (bench_channels, false),
+        (bench_rpc, false),
+        (bench_judged_rpc, false),
+        (bench_rpc, true),
+        (bench_judged_rpc, true),
+    ];
     let mut best = [Duration::MAX; 5];
     for round in 0..ROUNDS {
         eprint!("\rround {} of {ROUNDS}", round + 1);
@@ -121,7 +127,7 @@ fn run_on_new_thread((run, protected): Benchmark, seed: u64) -> Duration {
     thread.join().expect("the benchmark thread should not panic")
 }
 
-fn timed(sim: &Sim, main: impl Future<Output = ()> + 'static) -> Duration {
+fn time_run(sim: &Sim, main: impl Future<Output = ()> + 'static) -> Duration {
     let monitor = ThreadMonitor::for_current_thread();
     let start = Instant::now();
     let cpu_time = || monitor.as_ref().and_then(ThreadMonitor::cpu_time);
@@ -135,7 +141,7 @@ fn timed(sim: &Sim, main: impl Future<Output = ()> + 'static) -> Duration {
 }
 
 /// Runs the same number of calls for each client, with all clients running concurrently.
-async fn clients<F, T>(hosts: Vec<Rc<dyn Host>>, run_client: F)
+async fn run_clients<F, T>(hosts: Vec<Rc<dyn Host>>, run_client: F)
 where
     F: Fn(Rc<dyn Host>) -> T,
     T: Future<Output = ()> + 'static,
@@ -155,10 +161,10 @@ where
     }
 }
 
-fn bare(seed: u64) -> Duration {
+fn bench_channels(seed: u64) -> Duration {
     let sim = Sim::new(seed, Options { record: false, ..Options::default() });
     let world = sim.clone();
-    timed(&sim, async move {
+    time_run(&sim, async move {
         let server = world.start(Server(100).into());
         let (to_server, mut requests) = mpsc::unbounded_channel::<(Message, oneshot::Sender<u64>)>();
         server.spawn(Box::pin(async move {
@@ -168,7 +174,7 @@ fn bare(seed: u64) -> Duration {
             }
         }));
         let hosts = (1..=CLIENTS).map(|n| world.start(Server(n).into())).collect();
-        clients(hosts, move |host| {
+        run_clients(hosts, move |host| {
             let to_server = to_server.clone();
             async move {
                 let delay = || host.now() + Duration::from_nanos(host.draw(DELAY_NS.0..=DELAY_NS.1));
@@ -185,17 +191,17 @@ fn bare(seed: u64) -> Duration {
     })
 }
 
-fn rpc(seed: u64) -> Duration {
-    calls(seed, false)
+fn bench_rpc(seed: u64) -> Duration {
+    time_calls(seed, false)
 }
 
-fn judged(seed: u64) -> Duration {
-    calls(seed, true)
+fn bench_judged_rpc(seed: u64) -> Duration {
+    time_calls(seed, true)
 }
 
-fn calls(seed: u64, judged: bool) -> Duration {
-    let sim = Sim::new(seed, Options { record: judged, ..Options::default() });
-    if judged {
+fn time_calls(seed: u64, is_judged: bool) -> Duration {
+    let sim = Sim::new(seed, Options { record: is_judged, ..Options::default() });
+    if is_judged {
         let servers: Vec<Server> = (1..=CLIENTS).chain([100]).map(Server).collect();
         let mut judge = Judge::new(&Header {
             schema: SCHEMA,
@@ -209,7 +215,7 @@ fn calls(seed: u64, judged: bool) -> Duration {
         sim.watch(move |record| judge.observe(record).is_some());
     }
     let world = sim.clone();
-    timed(&sim, async move {
+    time_run(&sim, async move {
         world.links(&Link { delay_ns: DELAY_NS.0..=DELAY_NS.1, ..Link::reliable() });
         let start = |server: Server| {
             let host = world.start(server.into());
@@ -223,10 +229,10 @@ fn calls(seed: u64, judged: bool) -> Duration {
             Rc::new(move || recorder.last())
         };
         let handler =
-            ServiceHandler::new(server.into(), last, BenchServer(judged.then_some(recorder)).serve());
+            ServiceHandler::new(server.into(), last, BenchServer(is_judged.then_some(recorder)).serve());
         world.serve(server.into(), "bench", Rc::new(handler));
         let hosts = (1..=CLIENTS).map(|n| start(Server(n))).collect();
-        clients(hosts, move |host| {
+        run_clients(hosts, move |host| {
             let recorder = host.recorder().clone();
             let last = {
                 let recorder = recorder.clone();
@@ -235,9 +241,9 @@ fn calls(seed: u64, judged: bool) -> Duration {
             let wire = world.wire(recorder.node(), server.into(), "bench", |_, _| None);
             let end: End<ServiceRequest, ServiceResponse> = End::over_wire(recorder.node(), last, wire);
             async move {
-                if judged {
+                if is_judged {
                     for n in 0..CALLS {
-                        let stamp = recorder.record(sent(Kind::AppendRequest, server), None, None);
+                        let stamp = recorder.record(send_event(Kind::AppendRequest, server), None, None);
                         let request = ServiceRequest::Append { message: Message::new(n) };
                         let reply = end.call_stamped(Some(stamp), request).await;
                         let (cause, ServiceResponse::Append(reply)) = reply.expect("no message is lost");

@@ -13,30 +13,30 @@ pub(crate) enum Action {
     /// Wakes a sleeper.
     Wake(Rc<Sleeper>),
     /// Changes the world, for example by delivering a message.
-    Do(Box<dyn FnOnce()>),
+    Callback(Box<dyn FnOnce()>),
 }
 
-struct Scheduled {
+struct ScheduledAction {
     at: u64,
     order: u64,
     action: Action,
 }
 
-impl PartialEq for Scheduled {
+impl PartialEq for ScheduledAction {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
-impl Eq for Scheduled {}
-impl PartialOrd for Scheduled {
+impl Eq for ScheduledAction {}
+impl PartialOrd for ScheduledAction {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
-impl Ord for Scheduled {
+impl Ord for ScheduledAction {
     fn cmp(&self, other: &Self) -> Ordering {
         // A single number is compared without a branch.
-        let key = |scheduled: &Scheduled| u128::from(scheduled.at) << 64 | u128::from(scheduled.order);
+        let key = |scheduled: &ScheduledAction| u128::from(scheduled.at) << 64 | u128::from(scheduled.order);
         key(self).cmp(&key(other))
     }
 }
@@ -46,7 +46,7 @@ impl Ord for Scheduled {
 pub(crate) struct Clock {
     now: Cell<u64>,
     order: Cell<u64>,
-    heap: RefCell<BinaryHeap<Reverse<Scheduled>>>,
+    heap: RefCell<BinaryHeap<Reverse<ScheduledAction>>>,
 }
 
 impl Clock {
@@ -59,7 +59,7 @@ impl Clock {
         let order = self.order.get();
         self.order.set(order + 1);
         let at = at.max(self.now());
-        self.heap.borrow_mut().push(Reverse(Scheduled { at, order, action }));
+        self.heap.borrow_mut().push(Reverse(ScheduledAction { at, order, action }));
     }
 
     /// Advances to the next action and returns it. Sleeps that have been dropped are skipped without advancing the

@@ -24,16 +24,16 @@ pub(crate) struct SimDisk {
     random: RefCell<Stream>,
     records: RefCell<VecDeque<(u64, Vec<u8>)>>,
     /// Sequence number of the last written record.
-    written: Cell<u64>,
+    last_written: Cell<u64>,
     /// Sequence number of the last durable record.
-    durable: Cell<u64>,
+    last_durable: Cell<u64>,
     /// Records numbered below the first value are dropped once `durable` reaches the second.
-    forget: Cell<(u64, u64)>,
+    pending_truncation: Cell<(u64, u64)>,
     points: Cell<u64>,
     crash_at: Cell<Option<u64>>,
     crash_node: Box<dyn Fn()>,
     /// How many unsynced records the next crash preserves; random if `None`.
-    keep: Cell<Option<u64>>,
+    records_to_keep: Cell<Option<u64>>,
 }
 
 impl SimDisk {
@@ -43,13 +43,13 @@ impl SimDisk {
             clock,
             random: RefCell::new(Stream::new(seed, &format!("disk of {node}"))),
             records: RefCell::default(),
-            written: Cell::new(0),
-            durable: Cell::new(0),
-            forget: Cell::new((0, 0)),
+            last_written: Cell::new(0),
+            last_durable: Cell::new(0),
+            pending_truncation: Cell::new((0, 0)),
             points: Cell::new(0),
             crash_at: Cell::new(None),
             crash_node,
-            keep: Cell::new(None),
+            records_to_keep: Cell::new(None),
         })
     }
 
@@ -65,22 +65,22 @@ impl SimDisk {
 
     /// Makes the next crash preserve exactly this many unsynced records, or all of them if there are fewer.
     pub(crate) fn keep(&self, records: u64) {
-        self.keep.set(Some(records));
+        self.records_to_keep.set(Some(records));
     }
 
     /// Discards the unsynced records, except for a random prefix or the number set by [`keep`](Self::keep). A partially
     /// written record counts as lost, because no reader would accept it.
     pub(crate) fn crash(&self) {
-        let unsynced = self.written.get() - self.durable.get();
-        let kept = match self.keep.take() {
+        let unsynced = self.last_written.get() - self.last_durable.get();
+        let kept = match self.records_to_keep.take() {
             Some(records) => records.min(unsynced),
             None => self.random.borrow_mut().draw(0..=unsynced),
         };
-        let kept = self.durable.get() + kept;
+        let kept = self.last_durable.get() + kept;
         self.records.borrow_mut().retain(|(number, _)| *number <= kept);
-        self.written.set(kept);
-        self.durable.set(kept);
-        self.forget.set((0, 0));
+        self.last_written.set(kept);
+        self.last_durable.set(kept);
+        self.pending_truncation.set((0, 0));
         self.crash_at.set(None);
     }
 
@@ -91,11 +91,11 @@ impl SimDisk {
         }
     }
 
-    fn mark_synced(&self, up_to: u64) {
-        self.durable.set(self.durable.get().max(up_to));
-        let (below, durable_at) = self.forget.get();
-        if self.durable.get() >= durable_at {
-            self.records.borrow_mut().retain(|(number, _)| *number >= below);
+    fn mark_synced(&self, last_written: u64) {
+        self.last_durable.set(self.last_durable.get().max(last_written));
+        let (first_kept, durable_at) = self.pending_truncation.get();
+        if self.last_durable.get() >= durable_at {
+            self.records.borrow_mut().retain(|(number, _)| *number >= first_kept);
         }
         self.pass_crash_point();
     }
@@ -111,10 +111,10 @@ impl Disk for DiskHandle {
     fn write(&self, record: &[u8]) -> u64 {
         let disk = &self.disk;
         if !self.incarnation.is_alive() {
-            return disk.written.get();
+            return disk.last_written.get();
         }
-        let number = disk.written.get() + 1;
-        disk.written.set(number);
+        let number = disk.last_written.get() + 1;
+        disk.last_written.set(number);
         disk.records.borrow_mut().push_back((number, record.to_vec()));
         disk.pass_crash_point();
         number
@@ -125,13 +125,13 @@ impl Disk for DiskHandle {
             return Box::pin(std::future::pending());
         }
         let disk = self.disk.clone();
-        let up_to = disk.written.get();
+        let last_written = disk.last_written.get();
         let duration = disk.random.borrow_mut().draw(SYNC_NS);
         // The waiting task is dropped when its incarnation ends, so no sync completes after a crash.
         let sleep = disk.clock.sleep_until(disk.clock.now() + duration);
         Box::pin(async move {
             sleep.await;
-            disk.mark_synced(up_to);
+            disk.mark_synced(last_written);
             Ok(())
         })
     }
@@ -142,7 +142,7 @@ impl Disk for DiskHandle {
 
     fn forget_before(&self, number: u64) {
         if self.incarnation.is_alive() {
-            self.disk.forget.set((number, self.disk.written.get()));
+            self.disk.pending_truncation.set((number, self.disk.last_written.get()));
         }
     }
 

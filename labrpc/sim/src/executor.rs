@@ -47,7 +47,7 @@ struct TaskId {
 struct Slots {
     slots: Vec<Option<Task>>,
     free: Vec<usize>,
-    spawned: u64,
+    spawn_count: u64,
 }
 
 impl Slots {
@@ -122,8 +122,8 @@ impl Executor {
             tasks.slots.push(None);
             tasks.slots.len() - 1
         });
-        tasks.spawned += 1;
-        let id = TaskId { slot, serial: tasks.spawned };
+        tasks.spawn_count += 1;
+        let id = TaskId { slot, serial: tasks.spawn_count };
         let wake = Arc::new(TaskWaker { id, queued: AtomicBool::new(false), ready: self.ready.clone() });
         wake.wake_by_ref();
         tasks.slots[slot] = Some(Task { owner, future: Some((future, wake.clone().into())), wake });

@@ -87,14 +87,14 @@ pub(crate) struct TokioNode {
     pub(crate) runtime: Runtime,
     /// A separate stream, so that an additional `select!` does not change the node's other random numbers.
     choices: RefCell<Stream>,
-    refused: Rc<RefusedCall>,
+    refused_call: Rc<RefusedCall>,
 }
 
 impl TokioNode {
-    pub(crate) fn new(runtime: Runtime, seed: u64, refused: Rc<RefusedCall>) -> Self {
+    pub(crate) fn new(runtime: Runtime, seed: u64, refused_call: Rc<RefusedCall>) -> Self {
         let Incarnation { node, number, .. } = &runtime.incarnation;
         let choices = Stream::new(seed, &format!("{node} incarnation {number} chooses"));
-        TokioNode { runtime, choices: RefCell::new(choices), refused }
+        TokioNode { runtime, choices: RefCell::new(choices), refused_call }
     }
 }
 
@@ -117,7 +117,7 @@ impl tokio::world::Node for TokioNode {
     }
 
     fn refuse(&self, call: Refused, location: &'static Location<'static>) {
-        let first = self.refused.take().unwrap_or((call, location));
-        self.refused.set(Some(first));
+        let first = self.refused_call.take().unwrap_or((call, location));
+        self.refused_call.set(Some(first));
     }
 }

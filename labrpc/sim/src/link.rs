@@ -89,7 +89,7 @@ impl Default for Link {
 #[derive(Default)]
 pub(crate) struct Links {
     /// Links with custom settings; all others use `default`.
-    changed: RefCell<SortedMap<(Node, Node), Link>>,
+    overrides: RefCell<SortedMap<(Node, Node), Link>>,
     default: RefCell<Link>,
     /// When each direction will finish sending its queued messages; used only if `bytes_per_s` is set.
     busy_until: RefCell<SortedMap<(Node, Node), u64>>,
@@ -98,21 +98,21 @@ pub(crate) struct Links {
 impl Links {
     /// Changes the link from one node to another, in this direction only.
     pub(crate) fn change(&self, from: Node, to: Node, change: impl FnOnce(&mut Link)) {
-        let mut links = self.changed.borrow_mut();
+        let mut links = self.overrides.borrow_mut();
         change(links.get_or_insert_with((from, to), || self.default.borrow().clone()));
     }
 
     /// Applies these settings to every link. Links that are cut stay cut.
     pub(crate) fn change_all(&self, link: &Link) {
         *self.default.borrow_mut() = link.clone();
-        for old in self.changed.borrow_mut().values_mut() {
+        for old in self.overrides.borrow_mut().values_mut() {
             *old = Link { cut: old.cut, ..link.clone() };
         }
     }
 
     /// Reads the link in one direction between two nodes.
     pub(crate) fn read<T>(&self, from: Node, to: Node, read: impl FnOnce(&Link) -> T) -> T {
-        match self.changed.borrow().get(&(from, to)) {
+        match self.overrides.borrow().get(&(from, to)) {
             Some(link) => read(link),
             None => read(&self.default.borrow()),
         }
@@ -122,8 +122,8 @@ impl Links {
     /// is sent.
     pub(crate) fn enqueue(&self, from: Node, to: Node, bytes: usize, now: u64) -> u64 {
         let Some(rate) = self.read(from, to, |link| link.bytes_per_s) else { return 0 };
-        let mut busy = self.busy_until.borrow_mut();
-        let until = busy.get_or_default((from, to));
+        let mut busy_until = self.busy_until.borrow_mut();
+        let until = busy_until.get_or_default((from, to));
         *until = now.max(*until) + bytes as u64 * 1_000_000_000 / rate.max(1);
         *until - now
     }

@@ -43,7 +43,7 @@ pub(crate) struct Network {
     random: RefCell<Stream>,
     counters: RefCell<Counters>,
     /// The requests that each node has sent to each service.
-    sent: RefCell<SortedMap<(Node, &'static str), Counters>>,
+    sent_requests: RefCell<SortedMap<(Node, &'static str), Counters>>,
 }
 
 impl Network {
@@ -57,7 +57,7 @@ impl Network {
             interceptor: RefCell::default(),
             random: RefCell::new(Stream::new(seed, "network")),
             counters: RefCell::default(),
-            sent: RefCell::default(),
+            sent_requests: RefCell::default(),
         }
     }
 
@@ -67,7 +67,7 @@ impl Network {
 
     /// Returns the request traffic from `node` to `service`.
     pub(crate) fn sent_by(&self, node: Node, service: &'static str) -> Counters {
-        self.sent.borrow().get(&(node, service)).copied().unwrap_or_default()
+        self.sent_requests.borrow().get(&(node, service)).copied().unwrap_or_default()
     }
 
     pub(crate) fn draw(&self, range: &RangeInclusive<u64>) -> u64 {
@@ -90,7 +90,7 @@ impl Network {
         counters.bytes += bytes as u64;
         if let Some(sender) = requester {
             counters.rpcs += 1;
-            let mut sent = self.sent.borrow_mut();
+            let mut sent = self.sent_requests.borrow_mut();
             let sent = sent.get_or_default(sender);
             sent.rpcs += 1;
             sent.bytes += bytes as u64;
@@ -98,7 +98,7 @@ impl Network {
     }
 
     pub(crate) fn schedule(&self, delay: u64, action: impl FnOnce() + 'static) {
-        self.clock.schedule(self.clock.now() + delay, Action::Do(Box::new(action)));
+        self.clock.schedule(self.clock.now() + delay, Action::Callback(Box::new(action)));
     }
 }
 
@@ -255,14 +255,14 @@ impl Call {
         };
         let mut guard = ReplyGuard(Some(self.clone()));
         let incarnation = server.clone();
-        let serving = async move {
+        let serve_future = async move {
             let response = handler.handle(request).await;
             // A handler that passes a crash point of the disk still finishes its turn.
             if let Some(call) = guard.0.take_if(|_| incarnation.is_alive()) {
                 call.reply(response);
             }
         };
-        network.nodes.executor.spawn(server, Box::pin(serving));
+        network.nodes.executor.spawn(server, Box::pin(serve_future));
     }
 
     fn reply(self: Rc<Self>, response: Result<Packet<Vec<u8>>, ServerError>) {

@@ -26,7 +26,7 @@ pub(crate) struct Nodes {
     /// Whether any dead incarnation still has tasks to drop.
     dead_tasks: Cell<bool>,
     /// An unsupported tokio call made by a node or by the test, if any.
-    pub(crate) refused: Rc<RefusedCall>,
+    pub(crate) refused_call: Rc<RefusedCall>,
     /// The tokio context of the test itself, which never crashes.
     pub(crate) test: Rc<TokioNode>,
 }
@@ -51,7 +51,7 @@ impl Nodes {
         recorder: Recorder,
     ) -> Rc<Self> {
         let clock = trace.clock.clone();
-        let refused = Rc::<RefusedCall>::default();
+        let refused_call = Rc::<RefusedCall>::default();
         let incarnation = Incarnation::new(Node::Run, 1);
         let runtime = Runtime { clock: clock.clone(), executor: executor.clone(), incarnation };
         Rc::new(Nodes {
@@ -63,8 +63,8 @@ impl Nodes {
             recorder,
             states: RefCell::default(),
             dead_tasks: Cell::default(),
-            test: Rc::new(TokioNode::new(runtime, seed, refused.clone())),
-            refused,
+            test: Rc::new(TokioNode::new(runtime, seed, refused_call.clone())),
+            refused_call,
         })
     }
 
@@ -91,7 +91,7 @@ impl Nodes {
             traced_number,
             handlers: SortedMap::default(),
             disk: disk.clone(),
-            tokio: Rc::new(TokioNode::new(runtime.clone(), self.seed, self.refused.clone())),
+            tokio: Rc::new(TokioNode::new(runtime.clone(), self.seed, self.refused_call.clone())),
         };
         self.states.borrow_mut().insert(node, state);
         Rc::new(SimHost {
@@ -153,9 +153,10 @@ impl Nodes {
         let incarnation = Incarnation::new(Node::Run, 0);
         incarnation.end();
         let runtime = Runtime { incarnation, ..self.test.runtime.clone() };
-        let outer = tokio::world::enter(Some(Rc::new(TokioNode::new(runtime, self.seed, Rc::default()))));
+        let previous_world =
+            tokio::world::enter(Some(Rc::new(TokioNode::new(runtime, self.seed, Rc::default()))));
         drop_tasks();
-        tokio::world::enter(outer);
+        tokio::world::enter(previous_world);
     }
 
     pub(crate) fn is_up(&self, node: Node) -> bool {
@@ -197,9 +198,9 @@ impl Nodes {
             return self.test.runtime.incarnation.clone();
         }
         self.read(node, |state| state.incarnation.clone()).unwrap_or_else(|| {
-            let dead = Incarnation::new(node, 0);
-            dead.end();
-            dead
+            let dead_incarnation = Incarnation::new(node, 0);
+            dead_incarnation.end();
+            dead_incarnation
         })
     }
 

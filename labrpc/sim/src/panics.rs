@@ -33,9 +33,9 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
             LAST_PANIC.set(Some((panic_message(info.payload()).to_owned(), location)));
         }));
     });
-    let outer = CATCHING.replace(true);
+    let was_catching = CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(f));
-    CATCHING.set(outer);
+    CATCHING.set(was_catching);
     result.map_err(|payload| match payload.downcast::<NotImplemented>() {
         Ok(stub) => CaughtPanic::NotImplemented(*stub),
         Err(payload) => {

@@ -19,7 +19,7 @@ struct Printer {
     /// Number of lines so far.
     lines: usize,
     /// The current, incomplete line.
-    unfinished: String,
+    partial_line: String,
 }
 
 thread_local! {
@@ -30,13 +30,14 @@ thread_local! {
 pub(crate) fn start_capture(recorder: Option<Recorder>) {
     labrpc::offer_prints(capture);
     // An incomplete line was already recorded at the end of its turn.
-    PRINTER.set(Some(Printer { recorder, lines: 0, unfinished: String::new() }));
+    PRINTER.set(Some(Printer { recorder, lines: 0, partial_line: String::new() }));
 }
 
 /// Ends a line that was left incomplete in this turn.
 pub(crate) fn end_line() {
     let is_open = || {
-        PRINTER.with_borrow(|printer| printer.as_ref().is_some_and(|printer| !printer.unfinished.is_empty()))
+        PRINTER
+            .with_borrow(|printer| printer.as_ref().is_some_and(|printer| !printer.partial_line.is_empty()))
     };
     if is_open() {
         capture(format_args!("\n"));
@@ -57,10 +58,10 @@ fn capture(text: Arguments<'_>) -> bool {
     PRINTER.with_borrow_mut(|printer| {
         let Some(printer) = printer else { return false };
         for part in text.split_inclusive('\n') {
-            let capacity = MAX_LINE_CHARS.saturating_sub(printer.unfinished.chars().count());
-            printer.unfinished.extend(part.trim_end_matches('\n').chars().take(capacity));
+            let capacity = MAX_LINE_CHARS.saturating_sub(printer.partial_line.chars().count());
+            printer.partial_line.extend(part.trim_end_matches('\n').chars().take(capacity));
             if part.ends_with('\n') {
-                let line = std::mem::take(&mut printer.unfinished);
+                let line = std::mem::take(&mut printer.partial_line);
                 printer.record(line);
             }
         }

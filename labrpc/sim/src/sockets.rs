@@ -49,7 +49,7 @@ struct Direction {
 struct Connection {
     network: Rc<Network>,
     /// The caller and the server.
-    ends: [Incarnation; 2],
+    endpoints: [Incarnation; 2],
     /// What each of them sends.
     directions: [Direction; 2],
 }
@@ -61,8 +61,8 @@ pub(crate) struct Socket {
 }
 
 /// Returns the caller's and the server's end of a new connection.
-pub(crate) fn pair(network: Rc<Network>, ends: [Incarnation; 2]) -> [Socket; 2] {
-    let connection = Rc::new(Connection { network, ends, directions: Default::default() });
+pub(crate) fn pair(network: Rc<Network>, endpoints: [Incarnation; 2]) -> [Socket; 2] {
+    let connection = Rc::new(Connection { network, endpoints, directions: Default::default() });
     [0, 1].map(|side| Socket { connection: connection.clone(), side })
 }
 
@@ -76,18 +76,19 @@ impl Network {
         if incarnation.is_alive() {
             return false;
         }
-        let closes = incarnation.closes_sockets.get().unwrap_or_else(|| self.chance(500));
-        incarnation.closes_sockets.set(Some(closes));
-        !closes && !self.nodes.is_up(incarnation.node)
+        let closes_sockets = incarnation.closes_sockets.get().unwrap_or_else(|| self.chance(500));
+        incarnation.closes_sockets.set(Some(closes_sockets));
+        !closes_sockets && !self.nodes.is_up(incarnation.node)
     }
 }
 
 impl Connection {
     fn send(self: &Rc<Self>, side: usize, bytes: Vec<u8>) {
-        let Connection { network, ends, directions } = &**self;
-        let delay_ns = network.links.read(ends[side].node, ends[1 - side].node, |link| link.delay_ns.clone());
+        let Connection { network, endpoints, directions } = &**self;
+        let delay_ns =
+            network.links.read(endpoints[side].node, endpoints[1 - side].node, |link| link.delay_ns.clone());
         let delay_ns = network.delay(&delay_ns);
-        network.count(bytes.len(), (side == 0).then_some((ends[side].node, "tcp")));
+        network.count(bytes.len(), (side == 0).then_some((endpoints[side].node, "tcp")));
         let mut in_flight = directions[side].in_flight.borrow_mut();
         in_flight.push_back(Segment { arrival_ns: network.clock.now() + delay_ns, bytes });
         if in_flight.len() == 1 {
@@ -102,16 +103,16 @@ impl Connection {
 
     /// Delivers the segments that are due, and schedules the next call if any are left.
     fn deliver(self: &Rc<Self>, side: usize) {
-        let Connection { network, ends, directions } = &**self;
+        let Connection { network, endpoints, directions } = &**self;
         let direction = &directions[side];
-        let from = ends[side].node;
-        let to = ends[1 - side].node;
-        if direction.retries.get() > 0 && ends[side].closes_sockets.get() == Some(false) {
+        let from = endpoints[side].node;
+        let to = endpoints[1 - side].node;
+        if direction.retries.get() > 0 && endpoints[side].closes_sockets.get() == Some(false) {
             return;
         }
         let loss = network.links.read(from, to, |link| link.lose_requests);
         if network.links.is_cut(from, to)
-            || network.is_silent(&ends[1 - side])
+            || network.is_silent(&endpoints[1 - side])
             || (network.chance(loss / 4) && network.faults.next_loss(from, to, "lose a segment"))
         {
             let retries = direction.retries.replace(direction.retries.get() + 1);
@@ -155,8 +156,10 @@ impl Connection {
     /// Breaks the connection, once what is on its way from a closed end has had time to arrive.
     fn reset(self: &Rc<Self>) {
         let connection = self.clone();
-        let delay_ns =
-            self.network.links.read(self.ends[0].node, self.ends[1].node, |link| *link.delay_ns.end());
+        let delay_ns = self
+            .network
+            .links
+            .read(self.endpoints[0].node, self.endpoints[1].node, |link| *link.delay_ns.end());
         self.network.schedule(delay_ns, move || {
             for direction in &connection.directions {
                 direction.is_broken.set(true);
@@ -177,9 +180,9 @@ impl Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        let Connection { network, ends, directions } = &*self.connection;
+        let Connection { network, endpoints, directions } = &*self.connection;
         directions[1 - self.side].is_broken.set(true);
-        if !network.is_silent(&ends[self.side]) {
+        if !network.is_silent(&endpoints[self.side]) {
             self.close();
         }
     }
@@ -211,10 +214,10 @@ impl AsyncRead for Socket {
 
 impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let Connection { ends, directions, .. } = &*self.connection;
+        let Connection { endpoints, directions, .. } = &*self.connection;
         let direction = &directions[self.side];
         let is_reset = directions[1 - self.side].is_broken.get();
-        if is_reset || direction.is_write_closed.get() || !ends[self.side].is_alive() {
+        if is_reset || direction.is_write_closed.get() || !endpoints[self.side].is_alive() {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         let length = bytes.len().min(WINDOW_BYTES - direction.unread_bytes.get());

@@ -29,7 +29,7 @@ pub fn run_standalone<T>(code: impl FnOnce() -> T) -> Result<T, Abort> {
             place: find_location(&backtrace),
         });
     }
-    result.map_err(|caught| match caught {
+    result.map_err(|caught_panic| match caught_panic {
         CaughtPanic::NotImplemented(stub) => Abort::NotImplemented(stub),
         CaughtPanic::Panic { message, place } => Abort::Panic { node, t_ns, message, place },
     })

@@ -86,9 +86,9 @@ impl SimulatedSystem {
 
 impl System for SimulatedSystem {
     fn resolve(&self, address: &str) -> io::Result<SocketAddr> {
-        let numeric =
+        let numeric_address =
             address.strip_prefix("host").map_or_else(|| address.to_owned(), |rest| format!("10.0.0.{rest}"));
-        numeric.parse().map_err(|_| io::Error::new(ErrorKind::NotFound, "unknown host"))
+        numeric_address.parse().map_err(|_| io::Error::new(ErrorKind::NotFound, "unknown host"))
     }
 
     fn connect(

@@ -17,7 +17,7 @@ const LONG_RUN_RECORDS: usize = 16_384;
 /// Stores the records of one run.
 pub(crate) struct Trace {
     pub(crate) clock: Rc<Clock>,
-    keep: bool,
+    keeps_records: bool,
     records: RefCell<Vec<Record>>,
     watchers: RefCell<Vec<Watcher>>,
     stopped: Cell<bool>,
@@ -32,10 +32,10 @@ pub struct FinishedTrace {
 }
 
 impl Trace {
-    pub(crate) fn new(clock: Rc<Clock>, keep: bool, clocks: bool) -> Self {
+    pub(crate) fn new(clock: Rc<Clock>, keeps_records: bool, clocks: bool) -> Self {
         Trace {
             clock,
-            keep,
+            keeps_records,
             records: RefCell::default(),
             watchers: RefCell::default(),
             stopped: Cell::new(false),
@@ -93,7 +93,7 @@ impl Sink for Trace {
     }
 
     fn keeps(&self) -> bool {
-        self.keep
+        self.keeps_records
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) struct World {
     /// Records the test's actions.
     pub(crate) test_recorder: Recorder,
     /// A misuse by a node's code while it was running during the test's turn.
-    misused: Cell<Option<MisuseReport>>,
+    pending_misuse: Cell<Option<MisuseReport>>,
 }
 
 /// The node, what its code did to its thread, and where.
@@ -91,7 +91,7 @@ impl World {
             faults,
             fault_recorder,
             machines: Rc::default(),
-            misused: Cell::default(),
+            pending_misuse: Cell::default(),
         }
     }
 
@@ -125,10 +125,10 @@ impl World {
             match self.clock.next() {
                 None => return Err(Outcome::Aborted(self.deadlock())),
                 Some(_) if u128::from(self.clock.now()) > self.limit.as_nanos() => {
-                    return Err(Outcome::Aborted(self.time_up()));
+                    return Err(Outcome::Aborted(self.time_limit_abort()));
                 }
                 Some(Action::Wake(sleeper)) => sleeper.fire(),
-                Some(Action::Do(action)) => action(),
+                Some(Action::Callback(action)) => action(),
             }
         }
     }
@@ -155,7 +155,7 @@ impl World {
     fn poll(&self, mut running: RunningTask) -> Option<Abort> {
         let owner = running.node;
         let mut cx = Context::from_waker(&running.waker);
-        let outer = tokio::world::enter(Some(self.nodes.tokio(owner)));
+        let previous_world = tokio::world::enter(Some(self.nodes.tokio(owner)));
         turn::begin(owner, self.clock.now());
         labrpc_interpose::forbid_blocking(owner != Node::Run);
         let result = panics::catch(|| running.future.as_mut().poll(&mut cx));
@@ -164,9 +164,10 @@ impl World {
         labrpc_interpose::forbid_blocking(false);
         printed::end_line();
         turn::end();
-        tokio::world::enter(outer);
+        tokio::world::enter(previous_world);
         let t_ns = self.clock.now();
-        if let Some((node, misuse, location)) = self.misused.take().or_else(|| self.misuse_by(node)) {
+        if let Some((node, misuse, location)) = self.pending_misuse.take().or_else(|| self.take_misuse(node))
+        {
             return Some(Abort::Misused { node, t_ns, what: misuse, place: location });
         }
         match result {
@@ -183,23 +184,23 @@ impl World {
     /// Runs `code` on behalf of `node`, within another node's turn.
     pub(crate) fn run_as<T>(&self, node: Node, code: impl FnOnce() -> T) -> T {
         let Some(previous) = turn::switch_node(node) else { return code() };
-        let outer = tokio::world::enter(Some(self.nodes.tokio(node)));
+        let previous_world = tokio::world::enter(Some(self.nodes.tokio(node)));
         labrpc_interpose::forbid_blocking(true);
         let result = code();
         labrpc_interpose::forbid_blocking(previous != Node::Run);
         printed::end_line();
-        tokio::world::enter(outer);
-        if let Some(misused) = self.misuse_by(node) {
-            let first = self.misused.take().unwrap_or(misused);
-            self.misused.set(Some(first));
+        tokio::world::enter(previous_world);
+        if let Some(misused) = self.take_misuse(node) {
+            let first = self.pending_misuse.take().unwrap_or(misused);
+            self.pending_misuse.set(Some(first));
         }
         turn::switch_node(previous);
         result
     }
 
     /// Returns the misuse by the code that ran last, if any, and attributes it to `node`.
-    fn misuse_by(&self, node: Node) -> Option<MisuseReport> {
-        let refused: &RefusedCall = &self.nodes.refused;
+    fn take_misuse(&self, node: Node) -> Option<MisuseReport> {
+        let refused: &RefusedCall = &self.nodes.refused_call;
         if let Some((misuse, call_site)) = refused.take() {
             return Some((node, Misuse::Tokio(misuse), Some(file_and_line(call_site))));
         }
@@ -218,7 +219,7 @@ impl World {
         labrpc::system::simulate(None);
     }
 
-    fn seconds(&self) -> String {
+    fn format_time(&self) -> String {
         format!("{:.3} s", Duration::from_nanos(self.clock.now()).as_secs_f64())
     }
 
@@ -235,7 +236,7 @@ impl World {
         Abort::Deadlock(format!(
             "At {} the run is deadlocked: no timer is set, no message is in transit and no task can run. \
              Still waiting: {}.",
-            self.seconds(),
+            self.format_time(),
             waiting.join(", "),
         ))
     }
@@ -247,11 +248,11 @@ impl World {
         Abort::Livelock(format!(
             "At {} {subject} were woken {MAX_POLLS_PER_INSTANT} times even though no time passed: some code is \
              polling in a loop instead of waiting for a message or a timer{location}.",
-            self.seconds()
+            self.format_time()
         ))
     }
 
-    fn time_up(&self) -> Abort {
+    fn time_limit_abort(&self) -> Abort {
         Abort::TimeUp(format!(
             "The test did not finish within the run's limit of {} s of virtual time.",
             self.limit.as_secs()

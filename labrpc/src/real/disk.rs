@@ -57,11 +57,8 @@ pub enum OpenError {
     },
 }
 
-/// Adds the failed operation to an I/O error: `.map_err(while_trying_to("read", path))`.
-fn while_trying_to<'a>(
-    operation: &'static str,
-    path: &'a Path,
-) -> impl FnOnce(io::Error) -> OpenError + use<'a> {
+/// Adds the failed operation to an I/O error: `.map_err(io_context("read", path))`.
+fn io_context<'a>(operation: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> OpenError + use<'a> {
     move |error| OpenError::Io { doing: operation, path: path.to_owned(), why: error }
 }
 
@@ -86,15 +83,15 @@ struct State {
     /// The records in the file.
     positions: VecDeque<RecordPosition>,
     /// The number of the last record.
-    last: u64,
+    last_written: u64,
     /// The highest record number that a completed sync covers.
-    durable: u64,
+    last_durable: u64,
     /// The length of the file.
     end: u64,
     /// Total size of the records without their frames.
     size: u64,
     /// Records numbered below the first value are dropped once `durable` reaches the second.
-    forget: Option<(u64, u64)>,
+    pending_truncation: Option<(u64, u64)>,
     failed: Option<(io::ErrorKind, String)>,
     buffer: Vec<u8>,
 }
@@ -109,22 +106,22 @@ impl FileDisk {
     pub fn open(folder: impl Into<PathBuf>) -> Result<FileDisk, OpenError> {
         let folder = folder.into();
         if !folder.exists() {
-            crate::private::create_dir_all(&folder).map_err(while_trying_to("create", &folder))?;
+            crate::private::create_dir_all(&folder).map_err(io_context("create", &folder))?;
             let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
             sync_folder(parent.unwrap_or(Path::new(".")))
-                .map_err(while_trying_to("sync the parent of", &folder))?;
+                .map_err(io_context("sync the parent of", &folder))?;
         }
         let lock = acquire_lock(&folder)?;
         let counter = folder.join("incarnation");
         let previous = read_counter(&counter)?;
         let state = open_journal(&folder, previous.is_some())?;
-        if previous.is_none() && state.last > 0 {
+        if previous.is_none() && state.last_written > 0 {
             let problem = "it does not exist, but the journal is not empty".to_owned();
             return Err(OpenError::Damaged { file: counter, offset: 0, what: problem });
         }
         let incarnation = previous.unwrap_or(0) + 1;
         replace(&folder, "incarnation", &[format!("{incarnation}\n").as_bytes()])
-            .map_err(while_trying_to("write", &counter))?;
+            .map_err(io_context("write", &counter))?;
         Ok(FileDisk {
             inner: Rc::new(Inner { folder, incarnation, state: RefCell::new(state), _lock: lock }),
         })
@@ -139,7 +136,7 @@ impl FileDisk {
 fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
     let path = folder.join("lock");
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(while_trying_to("open", &path))?;
+    let file = file.map_err(io_context("open", &path))?;
     // Use the fully qualified name, because newer standard libraries also have a `try_lock` method.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
@@ -152,7 +149,7 @@ fn read_counter(path: &Path) -> Result<Option<u32>, OpenError> {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(while_trying_to("read", path)(error)),
+        Err(error) => return Err(io_context("read", path)(error)),
     };
     match text.trim_end().parse() {
         Ok(number) if number > 0 && number < u32::MAX => Ok(Some(number)),
@@ -171,26 +168,26 @@ fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
         if must_exist {
             return Err(damaged(0, "it does not exist, but the server has run before".to_owned()));
         }
-        replace(folder, "journal", &[&journal::encode_header(1)]).map_err(while_trying_to("write", &path))?;
+        replace(folder, "journal", &[&journal::encode_header(1)]).map_err(io_context("write", &path))?;
     }
-    let bytes = fs::read(&path).map_err(while_trying_to("read", &path))?;
+    let bytes = fs::read(&path).map_err(io_context("read", &path))?;
     let scan = journal::scan(&bytes).map_err(|Damage { offset, problem }| damaged(offset, problem))?;
-    let file = append(&path).map_err(while_trying_to("open", &path))?;
+    let file = append(&path).map_err(io_context("open", &path))?;
     if scan.end < bytes.len() as u64 {
         // Windows cannot truncate a file that was opened for appending.
         let truncated = OpenOptions::new().write(true).open(&path).and_then(|file| file.set_len(scan.end));
-        truncated.map_err(while_trying_to("truncate", &path))?;
+        truncated.map_err(io_context("truncate", &path))?;
     }
-    file.sync_all().map_err(while_trying_to("sync", &path))?;
+    file.sync_all().map_err(io_context("sync", &path))?;
     let last = scan.first - 1 + scan.positions.len() as u64;
     Ok(State {
         file: Arc::new(file),
         size: scan.positions.iter().map(|position| u64::from(position.length)).sum(),
         positions: scan.positions.into(),
-        last,
-        durable: last,
+        last_written: last,
+        last_durable: last,
         end: scan.end,
-        forget: None,
+        pending_truncation: None,
         failed: None,
         buffer: Vec::new(),
     })
@@ -218,11 +215,11 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 impl State {
     fn append(&mut self, record: &[u8]) -> io::Result<()> {
         self.buffer.clear();
-        journal::encode_frame(self.last, self.durable, record, &mut self.buffer);
+        journal::encode_frame(self.last_written, self.last_durable, record, &mut self.buffer);
         // One call per record, so that killing the process leaves only the last record incomplete.
         self.file.as_ref().write_all(&self.buffer)?;
         let length = u32::try_from(record.len()).expect("the length was checked when the frame was created");
-        self.positions.push_back(RecordPosition { number: self.last, offset: self.end, length });
+        self.positions.push_back(RecordPosition { number: self.last_written, offset: self.end, length });
         self.end += self.buffer.len() as u64;
         self.size += u64::from(length);
         Ok(())
@@ -239,10 +236,12 @@ impl State {
 
     /// Drops old records, if that is due, by rewriting the journal without them.
     fn compact(&mut self, folder: &Path) -> io::Result<()> {
-        let Some((below, _)) = self.forget.take_if(|(_, durable_at)| *durable_at <= self.durable) else {
+        let Some((first_kept, _)) =
+            self.pending_truncation.take_if(|(_, durable_at)| *durable_at <= self.last_durable)
+        else {
             return Ok(());
         };
-        let dropped = self.positions.partition_point(|position| position.number < below);
+        let dropped = self.positions.partition_point(|position| position.number < first_kept);
         if dropped == 0 {
             return Ok(());
         }
@@ -251,7 +250,7 @@ impl State {
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(from))?;
         file.read_to_end(&mut rest)?;
-        let first = self.positions.get(dropped).map_or(self.last + 1, |position| position.number);
+        let first = self.positions.get(dropped).map_or(self.last_written + 1, |position| position.number);
         replace(folder, "journal", &[&journal::encode_header(first), &rest])?;
         self.file = Arc::new(append(&folder.join("journal"))?);
         for position in self.positions.drain(..dropped) {
@@ -261,7 +260,7 @@ impl State {
         self.positions.iter_mut().for_each(|position| position.offset -= shift);
         self.end -= shift;
         // `replace` has synced the whole file.
-        self.durable = self.last;
+        self.last_durable = self.last_written;
         Ok(())
     }
 }
@@ -269,13 +268,13 @@ impl State {
 impl Disk for FileDisk {
     fn write(&self, record: &[u8]) -> u64 {
         let state = &mut *self.inner.state.borrow_mut();
-        state.last += 1;
+        state.last_written += 1;
         if state.failed.is_none()
             && let Err(error) = state.append(record)
         {
             state.fail(&error);
         }
-        state.last
+        state.last_written
     }
 
     /// Requires a tokio runtime, because it runs on a blocking thread.
@@ -283,7 +282,7 @@ impl Disk for FileDisk {
         let inner = self.inner.clone();
         let (up_to, file) = {
             let state = inner.state.borrow();
-            (state.last, state.file.clone())
+            (state.last_written, state.file.clone())
         };
         Box::pin(async move {
             inner.state.borrow().failure()?;
@@ -291,7 +290,7 @@ impl Disk for FileDisk {
             let state = &mut *inner.state.borrow_mut();
             let result = synced.unwrap_or_else(|error| Err(io::Error::other(error)));
             let result = result.and_then(|()| {
-                state.durable = state.durable.max(up_to);
+                state.last_durable = state.last_durable.max(up_to);
                 state.compact(&inner.folder)
             });
             if let Err(error) = &result {
@@ -316,7 +315,7 @@ impl Disk for FileDisk {
 
     fn forget_before(&self, number: u64) {
         let mut state = self.inner.state.borrow_mut();
-        state.forget = Some((number, state.last));
+        state.pending_truncation = Some((number, state.last_written));
     }
 
     fn size(&self) -> u64 {

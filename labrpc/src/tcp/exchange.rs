@@ -24,12 +24,12 @@ pub(super) struct Exchange<Resp> {
     max_frame_bytes: usize,
     /// One permit for each additional call that can be in flight.
     permits: Semaphore,
-    out: RefCell<Vec<u8>>,
+    write_buffer: RefCell<Vec<u8>>,
     /// Wakes the writing task.
     writer: RefCell<Option<Waker>>,
     /// The waiting callers, by call ID. `None` if the connection has failed.
-    waiting: RefCell<Option<BTreeMap<u64, Caller<Resp>>>>,
-    next: Cell<u64>,
+    callers: RefCell<Option<BTreeMap<u64, Caller<Resp>>>>,
+    next_id: Cell<u64>,
 }
 
 /// Removes a call whose caller is gone.
@@ -40,7 +40,7 @@ struct CallGuard<'a, Resp> {
 
 impl<Resp> Drop for CallGuard<'_, Resp> {
     fn drop(&mut self) {
-        if let Some(waiting) = &mut *self.exchange.waiting.borrow_mut() {
+        if let Some(waiting) = &mut *self.exchange.callers.borrow_mut() {
             waiting.remove(&self.id);
         }
     }
@@ -51,24 +51,24 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         Exchange {
             max_frame_bytes,
             permits: Semaphore::new(max_in_flight.clamp(1, Semaphore::MAX_PERMITS)),
-            out: RefCell::default(),
+            write_buffer: RefCell::default(),
             writer: RefCell::default(),
-            waiting: RefCell::new(Some(BTreeMap::new())),
-            next: Cell::new(1),
+            callers: RefCell::new(Some(BTreeMap::new())),
+            next_id: Cell::new(1),
         }
     }
 
     /// Sends a request and waits for its reply.
     pub(super) async fn call<Req: Serialize>(&self, request: &Req) -> Result<Resp, RpcError> {
         let _permit = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
-        let id = self.next.replace(self.next.get() + 1);
+        let id = self.next_id.replace(self.next_id.get() + 1);
         let (caller, reply) = oneshot::channel();
-        self.waiting.borrow_mut().as_mut().ok_or(RpcError::Shutdown)?.insert(id, caller);
+        self.callers.borrow_mut().as_mut().ok_or(RpcError::Shutdown)?.insert(id, caller);
         let _guard = CallGuard { exchange: self, id };
         encode_frame(
             &ToServer::Call { id, message: request },
             self.max_frame_bytes,
-            &mut self.out.borrow_mut(),
+            &mut self.write_buffer.borrow_mut(),
         )
         .map_err(|error| RpcError::Send(format!("cannot send the request: {error}").into()))?;
         if let Some(writer) = self.writer.borrow_mut().take() {
@@ -82,7 +82,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         let mut frames = Frames::new(stream, self.max_frame_bytes);
         let error = poll_fn(|cx| self.poll(&mut frames, cx)).await;
         // This notifies all waiting callers.
-        self.waiting.replace(None);
+        self.callers.replace(None);
         error
     }
 
@@ -91,7 +91,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
             match frames.poll_message::<ToClient<Resp>>(cx) {
                 Poll::Ready(Ok(message)) => {
                     let (id, reply) = message.into_answer();
-                    let caller = self.waiting.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
+                    let caller = self.callers.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
                     if let Some(caller) = caller {
                         // Ignore the error if the caller is gone.
                         let _ = caller.send(reply);
@@ -103,8 +103,8 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         }
         loop {
             match frames.poll_flush_frames(cx) {
-                Poll::Ready(Ok(())) if self.out.borrow().is_empty() => break,
-                Poll::Ready(Ok(())) => frames.enqueue(&mut self.out.borrow_mut()),
+                Poll::Ready(Ok(())) if self.write_buffer.borrow().is_empty() => break,
+                Poll::Ready(Ok(())) => frames.enqueue(&mut self.write_buffer.borrow_mut()),
                 Poll::Ready(Err(error)) => return Poll::Ready(error),
                 Poll::Pending => break,
             }

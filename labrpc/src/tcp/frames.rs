@@ -26,14 +26,22 @@ pub(super) struct Frames {
     start: usize,
     end: usize,
     /// Outgoing bytes, of which the first `written` have been sent.
-    out: Vec<u8>,
+    output: Vec<u8>,
     written: usize,
 }
 
 impl Frames {
     /// Creates a stream with frames of up to `max_frame_bytes` bytes in either direction.
     pub(super) fn new(stream: Box<dyn Stream>, max_frame_bytes: usize) -> Self {
-        Frames { stream, max_frame_bytes, input: Vec::new(), start: 0, end: 0, out: Vec::new(), written: 0 }
+        Frames {
+            stream,
+            max_frame_bytes,
+            input: Vec::new(),
+            start: 0,
+            end: 0,
+            output: Vec::new(),
+            written: 0,
+        }
     }
 
     /// Returns the next message, or the error that ended the stream. End of file also counts as an error.
@@ -87,33 +95,33 @@ impl Frames {
 
     /// Queues the frames in `frames`, and empties the buffer.
     pub(super) fn enqueue(&mut self, frames: &mut Vec<u8>) {
-        if self.out.is_empty() {
-            std::mem::swap(&mut self.out, frames);
+        if self.output.is_empty() {
+            std::mem::swap(&mut self.output, frames);
         } else {
-            self.out.append(frames);
+            self.output.append(frames);
         }
     }
 
     /// Returns the number of bytes that have not been written yet.
     pub(super) fn unwritten(&self) -> usize {
-        self.out.len() - self.written
+        self.output.len() - self.written
     }
 
     /// Writes until the output buffer is empty.
     pub(super) fn poll_flush_frames(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.out.is_empty() {
+        if self.output.is_empty() {
             return Poll::Ready(Ok(()));
         }
-        while self.written < self.out.len() {
-            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.out[self.written..]))? {
+        while self.written < self.output.len() {
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.output[self.written..]))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
                 count => self.written += count,
             }
         }
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
         self.written = 0;
-        self.out.clear();
-        self.out.shrink_to(16 * MIN_READ_BYTES);
+        self.output.clear();
+        self.output.shrink_to(16 * MIN_READ_BYTES);
         Poll::Ready(Ok(()))
     }
 }

@@ -98,7 +98,7 @@ impl Listener {
 pub struct Server {
     address: SocketAddr,
     stop: watch::Sender<()>,
-    accepting: AbortHandle,
+    accept_task: AbortHandle,
 }
 
 impl Server {
@@ -109,7 +109,7 @@ impl Server {
 
     /// Closes the listening socket, and completes when all connections have ended.
     pub async fn drain(&self) {
-        self.accepting.abort();
+        self.accept_task.abort();
         self.stop.closed().await;
     }
 
@@ -174,8 +174,9 @@ fn start<S: 'static>(
     serve: impl Fn(S, SocketAddr) -> LocalBoxFuture<'static, io::Result<()>> + 'static,
 ) -> Server {
     let (stop, stopped) = watch::channel(());
-    let accepting = spawn_local(until_stopped(stopped.clone(), accept(next, serve, stopped))).abort_handle();
-    Server { address, stop, accepting }
+    let accept_task =
+        spawn_local(until_stopped(stopped.clone(), accept(next, serve, stopped))).abort_handle();
+    Server { address, stop, accept_task }
 }
 
 /// Runs `work` to completion. Returns `None` if the server is stopped first.
@@ -262,14 +263,14 @@ where
                 delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));
             }
             is_due |= delay.take_if(|delay| delay.as_mut().poll(cx).is_ready()).is_some();
-            let blocked = frames.unwritten() > max_frame_bytes;
+            let is_blocked = frames.unwritten() > max_frame_bytes;
             if is_due {
                 frames.enqueue(&mut replies);
             }
             match frames.poll_flush_frames(cx) {
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 // There is capacity for requests again.
-                Poll::Ready(Ok(())) if blocked => {}
+                Poll::Ready(Ok(())) if is_blocked => {}
                 _ => return Poll::Pending,
             }
         }

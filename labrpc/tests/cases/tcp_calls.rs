@@ -128,8 +128,9 @@ fn a_failing_handler_affects_only_its_caller() {
 fn a_message_that_is_too_large_affects_only_its_caller() {
     run_local(async {
         let server = EchoServer::default();
-        let small = Listener::bind(any_port()).await.expect("a port is free").max_frame_bytes(1000);
-        let running = serve(small, server.handler());
+        let small_frame_listener =
+            Listener::bind(any_port()).await.expect("a port is free").max_frame_bytes(1000);
+        let running = serve(small_frame_listener, server.handler());
         let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
         let client = client(end(address, Options { max_frame_bytes: 1000, ..long_timeouts() }));
 

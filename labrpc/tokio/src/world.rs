@@ -104,14 +104,14 @@ pub fn with_budget<T>(poll: impl FnOnce() -> T) -> T {
 
 /// Calls `poll` with a new budget each time, until it returns a result. This enters the runtime only once.
 pub fn with_budgets<T>(mut poll: impl FnMut() -> Option<T>) -> T {
-    let polling = std::future::poll_fn(|cx| match poll() {
+    let poll_future = std::future::poll_fn(|cx| match poll() {
         Some(result) => Poll::Ready(result),
         None => {
             cx.waker().wake_by_ref();
             Poll::Pending
         }
     });
-    BUDGET.with(|budget| budget.get_or_init(Budget::new).0.handle().block_on(polling))
+    BUDGET.with(|budget| budget.get_or_init(Budget::new).0.handle().block_on(poll_future))
 }
 
 /// Returns the branch that `select!` polls first.

@@ -86,10 +86,10 @@ impl Adversary {
     /// milliseconds.
     pub fn attack(&self) -> u64 {
         let mut duration_ms = self.dice.draw(3_000..=6_000);
-        let lossy = Link::unreliable();
-        let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy.clone() };
+        let lossy_link = Link::unreliable();
+        let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy_link.clone() };
         let late = Link { late_replies: (100, 0..=MAX_LATE_MS * 1_000_000), ..jitter.clone() };
-        let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy, jitter, late]);
+        let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy_link, jitter, late]);
         self.sim.links(&link.duplicating(if self.target.repeats { self.dice.pick(&[0, 0, 200]) } else { 0 }));
         let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
         if let Some(election) = self.target.election.filter(|_| self.dice.percent(20)) {
@@ -97,13 +97,13 @@ impl Adversary {
             duration_ms = 9_000;
         } else {
             // Without a fault that strikes on its own, most rare events would never happen.
-            self.set(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
+            self.arm_trap(Trap { event: None, ..self.draw_trap(self.draw_fault(&faults)) });
             for _ in 0..self.dice.draw(1..=2) {
-                self.set(self.draw_trap(self.draw_fault(&faults)));
+                self.arm_trap(self.draw_trap(self.draw_fault(&faults)));
             }
         }
         for _ in 0..self.dice.draw(0..=2) {
-            self.set(self.draw_trap(self.draw_message_fault()));
+            self.arm_trap(self.draw_trap(self.draw_message_fault()));
         }
         self.disturb_methods();
         duration_ms
@@ -114,7 +114,7 @@ impl Adversary {
         for disruption in
             [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_message_fault()]
         {
-            self.set(Trap { victim: Victim::Only(victim), event: None, ..self.draw_trap(disruption) });
+            self.arm_trap(Trap { victim: Victim::Only(victim), event: None, ..self.draw_trap(disruption) });
         }
     }
 
@@ -148,7 +148,7 @@ impl Adversary {
 
     /// Chooses among types of events, not among events, so a rare one is as likely as a heartbeat.
     pub(crate) fn draw_event(&self) -> EventType {
-        let seen_events = self.events.seen();
+        let seen_events = self.events.seen_types();
         if seen_events.is_empty() || self.dice.percent(65) {
             self.draw_milestone()
         } else {
@@ -158,7 +158,7 @@ impl Adversary {
 
     pub(crate) fn draw_milestone(&self) -> EventType {
         match &self.target.milestones[..] {
-            [] => self.dice.pick(&self.events.seen()),
+            [] => self.dice.pick(&self.events.seen_types()),
             milestones => self.dice.pick(milestones).into(),
         }
     }
@@ -173,8 +173,8 @@ impl Adversary {
         let trap = self.draw_trap(Disruption::Server(Fault::Blackout));
         let trap = Trap { max_count: 1, end: None, victim: Victim::Node, ..trap };
         let trap = Trap { duration_ms: 1_200..=1_300, pause_ms: 1_200..=1_200, ..trap };
-        self.set(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
-        self.set(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
+        self.arm_trap(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
+        self.arm_trap(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
         let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
         let rule = Rule { fault: MessageFault::Hold, is_reply: false, method: None, percent: 50, release };
         for caller in self.target.groups.concat() {
@@ -205,7 +205,7 @@ impl Adversary {
     }
 
     /// Starts the task that springs a trap until the attack ends.
-    fn set(&self, trap: Trap) {
+    fn arm_trap(&self, trap: Trap) {
         let adversary = self.clone();
         let attack = self.attacks.get();
         let task = async move {

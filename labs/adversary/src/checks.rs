@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 use tracecheck_judge::Witness;
 
-const DESIGN: &str = "the course's design";
+const DESIGN_SOURCE: &str = "the course's design";
 
 /// One to each of five servers every 10 ms.
 const MAX_REQUESTS_PER_S: u64 = 500;
@@ -108,7 +108,7 @@ impl Adversary {
         self.wait_until(within_ms, &|| oldest().is_none()).await;
         let Some(Task { node, request, started_at }) = oldest() else { return Ok(()) };
         Err(unmet(
-            DESIGN,
+            DESIGN_SOURCE,
             format!(
                 "At {:.3} s, {node} was asked {}, and it has not answered {} s after the last fault.",
                 started_at.as_secs_f64(),
@@ -157,16 +157,16 @@ impl Adversary {
     /// Returns a node whose tasks or requests have kept growing.
     pub async fn check_steady_state(&self, ms: u64, situation: &str) -> ScenarioResult {
         self.wait_ms(ms / 6).await;
-        let early = self.measure(ms / 6).await;
+        let early_loads = self.measure(ms / 6).await;
         self.wait_ms(ms / 2).await;
         for (node, late) in self.measure(ms / 6).await.iter() {
-            let Some(early) = early.get(node) else { continue };
-            let growth = if late.tasks > 2 * early.tasks + 3 {
-                format!("the number of tasks of {node} grew from {} to {}", early.tasks, late.tasks)
-            } else if late.requests > 3 * early.requests + ms / 60 {
+            let Some(early_loads) = early_loads.get(node) else { continue };
+            let growth = if late.tasks > 2 * early_loads.tasks + 3 {
+                format!("the number of tasks of {node} grew from {} to {}", early_loads.tasks, late.tasks)
+            } else if late.requests > 3 * early_loads.requests + ms / 60 {
                 format!(
                     "the requests of {node} grew from {} to {} in {} ms",
-                    early.requests,
+                    early_loads.requests,
                     late.requests,
                     ms / 6
                 )
@@ -176,7 +176,7 @@ impl Adversary {
                 continue;
             };
             return Err(unmet(
-                DESIGN,
+                DESIGN_SOURCE,
                 format!("While {situation} for {} s, {growth}.", ms / 1_000),
                 "Its work should be small, and not grow with the length of an outage. It should pause between attempts, and \
                  start a task only if none is running for the same purpose.",

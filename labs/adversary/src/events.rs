@@ -60,7 +60,7 @@ struct Alarm {
 #[derive(Default)]
 pub(crate) struct Events {
     /// The types that nodes have recorded so far, in that order.
-    seen: RefCell<Vec<EventType>>,
+    seen_types: RefCell<Vec<EventType>>,
     /// For each action, a bit for each detail in `seen`, and the triggers that wait for it.
     by_action: RefCell<Vec<ActionState>>,
 }
@@ -68,7 +68,7 @@ pub(crate) struct Events {
 #[derive(Default)]
 struct ActionState {
     details: u32,
-    waiting: Vec<(Trigger, Reaction)>,
+    pending_triggers: Vec<(Trigger, Reaction)>,
 }
 
 /// Returns one of the 32 details. Names that share one count as the same type.
@@ -111,9 +111,9 @@ impl Events {
         self.with_state(event, |state| {
             if state.details & (1 << detail) == 0 {
                 state.details |= 1 << detail;
-                self.seen.borrow_mut().push(event);
+                self.seen_types.borrow_mut().push(event);
             }
-            state.waiting.retain_mut(|(trigger, reaction)| {
+            state.pending_triggers.retain_mut(|(trigger, reaction)| {
                 let is_at_location = match trigger.at {
                     Location::Anywhere => true,
                     Location::Node(required_node) => required_node == node,
@@ -139,14 +139,16 @@ impl Events {
         change(&mut states[event.action as usize]);
     }
 
-    pub(crate) fn seen(&self) -> Vec<EventType> {
-        self.seen.borrow().clone()
+    pub(crate) fn seen_types(&self) -> Vec<EventType> {
+        self.seen_types.borrow().clone()
     }
 
     /// Completes at the instant of the event, right after the node's turn.
     pub(crate) async fn next(&self, trigger: Trigger) -> Occurrence {
         let alarm = Rc::new(Alarm::default());
-        self.with_state(trigger.event, |state| state.waiting.push((trigger, Reaction::Wake(alarm.clone()))));
+        self.with_state(trigger.event, |state| {
+            state.pending_triggers.push((trigger, Reaction::Wake(alarm.clone())))
+        });
         poll_fn(|context| {
             alarm.waker.set(Some(context.waker().clone()));
             alarm.occurrence.get().map_or(Poll::Pending, Poll::Ready)
@@ -155,13 +157,15 @@ impl Events {
     }
 
     pub(crate) fn release_at(&self, trigger: Trigger, latch: Latch) {
-        self.with_state(trigger.event, |state| state.waiting.push((trigger, Reaction::Release(latch))));
+        self.with_state(trigger.event, |state| {
+            state.pending_triggers.push((trigger, Reaction::Release(latch)))
+        });
     }
 
     /// Releases all messages that are held.
     pub(crate) fn release_all(&self) {
         for state in self.by_action.borrow_mut().iter_mut() {
-            state.waiting.retain(|(_, reaction)| match reaction {
+            state.pending_triggers.retain(|(_, reaction)| match reaction {
                 Reaction::Release(latch) => {
                     latch.release();
                     false

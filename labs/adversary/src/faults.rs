@@ -93,11 +93,11 @@ impl Adversary {
             Fault::Blackout => links(group, group, Damage::Cut),
             Fault::Slow => links(&[victim], &others, Damage::Slow),
         };
-        damages.iter().for_each(|damage| self.cause(*damage));
+        damages.iter().for_each(|damage| self.apply_damage(*damage));
         damages
     }
 
-    fn cause(&self, damage: Damage) {
+    fn apply_damage(&self, damage: Damage) {
         *self.faults.active.borrow_mut().get_or_default(damage) += 1;
         match damage {
             Damage::Down(server) => self.sim.crash(server.into()),

@@ -72,10 +72,13 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         print(&outcome);
         anyhow::Ok(outcome)
     };
-    let faulty = play("kvserver-lesson", lesson.mode())?;
-    let safe = play("kvserver", "safe")?;
+    let faulty_outcome = play("kvserver-lesson", lesson.mode())?;
+    let safe_outcome = play("kvserver", "safe")?;
     println!("\nTraces, logs and disks: {}", out.display());
-    Ok(!faulty.kept && !faulty.broken.is_empty() && safe.kept && safe.broken.is_empty())
+    Ok(!faulty_outcome.kept
+        && !faulty_outcome.broken.is_empty()
+        && safe_outcome.kept
+        && safe_outcome.broken.is_empty())
 }
 
 fn print(outcome: &Outcome) {

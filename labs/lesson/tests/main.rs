@@ -64,12 +64,12 @@ fn data_directories_cannot_switch_between_lessons_and_normal_use() {
     drop(start(&lesson_binary(), LESSON, &address, &lesson_data));
     drop(start(&normal_binary(), "kv", &address, &normal_data));
 
-    let normal = normal_binary();
+    let normal_program = normal_binary();
     let lesson = lesson_binary();
     for (program, subcommand, cluster, folder, message) in [
-        (&normal, "run", "kv", &lesson_data, "belongs to the cluster \"unsafe-no-joint\""),
-        (&normal, "run", LESSON, &lesson_data, "is for teaching and deliberately loses data"),
-        (&normal, "recover", LESSON, &lesson_data, "is for teaching"),
+        (&normal_program, "run", "kv", &lesson_data, "belongs to the cluster \"unsafe-no-joint\""),
+        (&normal_program, "run", LESSON, &lesson_data, "is for teaching and deliberately loses data"),
+        (&normal_program, "recover", LESSON, &lesson_data, "is for teaching"),
         (&lesson, "run", "unsafe-early-vote", &lesson_data, "belongs to the cluster"),
         (&lesson, "run", LESSON, &normal_data, "belongs to the cluster \"kv\""),
         (&lesson, "run", "kv", &normal_data, "Choose a name that starts with"),

@@ -12,7 +12,7 @@ pub struct Attempts {
     op: Op,
     call: KvCall,
     at: Stamp,
-    asked_groups: Vec<GroupId>,
+    contacted_groups: Vec<GroupId>,
     pub refusals: u32,
     reads: u32,
     pub is_executed: bool,
@@ -28,7 +28,7 @@ pub struct Observer {
     /// The layouts with which each controller has begun a change.
     pub begun: SortedMap<Node, Vec<Layout>>,
     /// The number of the latest configuration that has been stored.
-    latest: u64,
+    latest_config: u64,
     /// The number of each controller's swaps that failed.
     pub failed_swaps: SortedMap<Node, u32>,
     /// The shard and the receiver of each controller's last command, unless it has written the layout since.
@@ -44,9 +44,13 @@ impl Observer {
     pub fn observe(&mut self, record: &Record) {
         let node = record.at.node;
         match &record.event {
-            Event::ShardState { index, shard, holding } => self.note(node, *index, *shard, holding.status),
+            Event::ShardState { index, shard, holding } => {
+                self.record_status(node, *index, *shard, holding.status)
+            }
             Event::ShardsRestored { index: 0, shards } => {
-                shards.iter().for_each(|(shard, holding)| self.note(node, 0, *shard, holding.status));
+                shards
+                    .iter()
+                    .for_each(|(shard, holding)| self.record_status(node, 0, *shard, holding.status));
             }
             Event::Return { outcome: KvOutcome::Swapped { swapped: false }, .. } => {
                 *self.failed_swaps.get_or_default(node) += 1;
@@ -57,7 +61,7 @@ impl Observer {
                     op: *op,
                     call: KvCall::clone(call),
                     at: record.at,
-                    asked_groups: Vec::new(),
+                    contacted_groups: Vec::new(),
                     refusals: 0,
                     reads: 0,
                     is_executed: false,
@@ -66,11 +70,12 @@ impl Observer {
             }
             Event::KvSend { kind: KvKind::Request, to, .. } => {
                 if let Some(attempts) = self.clients.get_mut(&node) {
-                    attempts.asked_groups.extend(group_of(*to));
+                    attempts.contacted_groups.extend(group_of(*to));
                 }
             }
             Event::LayoutStored { by, layout } => {
-                if layout.latest().number > std::mem::replace(&mut self.latest, layout.latest().number) {
+                if layout.latest().number > std::mem::replace(&mut self.latest_config, layout.latest().number)
+                {
                     self.begun.get_or_default(*by).push(Layout::clone(layout));
                 }
                 self.configs.insert(layout.current.number, layout.current.groups.clone());
@@ -94,7 +99,7 @@ impl Observer {
         }
     }
 
-    fn note(&mut self, server: Node, index: Index, shard: Shard, status: ShardStatus) {
+    fn record_status(&mut self, server: Node, index: Index, shard: Shard, status: ShardStatus) {
         let Some(group) = group_of(server) else { return };
         let latest = self.statuses.get_or_insert_with((shard, group), || (index, status));
         if index > latest.0 {
@@ -162,14 +167,14 @@ impl Observer {
 
     /// Explains why a client's last operation had no result. `outcome` completes the sentence "c1/2 …".
     pub fn explain_operation(&self, client: Node, layout: &Layout, outcome: &str) -> Expectation {
-        let Attempts { call, asked_groups, reads, .. } = self.attempts(client);
+        let Attempts { call, contacted_groups, reads, .. } = self.attempts(client);
         let shard = shard_of(call.key());
         let (reason, expected) = match self.serving(shard) {
             None => (
                 self.whereabouts(shard, layout.latest().owners[shard]),
                 "The shard's move should have been completed.",
             ),
-            Some(group) if asked_groups.contains(&group) => (
+            Some(group) if contacted_groups.contains(&group) => (
                 format!(
                     "the client asked {group}, which serves shard {shard}, but returned no result from it"
                 ),

@@ -21,12 +21,12 @@ impl Names {
     }
 
     /// Returns the possible replacements for a field.
-    pub(crate) fn fields_like(&self, field: &str) -> impl Iterator<Item = &String> {
+    pub(crate) fn similar_fields(&self, field: &str) -> impl Iterator<Item = &String> {
         self.fields.get(field).into_iter().flatten()
     }
 
     /// Returns the possible replacements for a variant.
-    pub(crate) fn variants_like<'a>(
+    pub(crate) fn similar_variants<'a>(
         &'a self,
         enum_name: &str,
         variant: &'a str,
@@ -53,8 +53,12 @@ impl<'ast> Visit<'ast> for Names {
             .filter_map(|field| Some((field.ident.as_ref()?.to_string(), type_text(&field.ty))))
             .collect();
         for (name, kind) in &fields {
-            let similar = fields.iter().filter(|(other, other_kind)| other != name && other_kind == kind);
-            self.fields.entry(name.clone()).or_default().extend(similar.map(|(other, _)| other.clone()));
+            let similar_fields =
+                fields.iter().filter(|(other, other_kind)| other != name && other_kind == kind);
+            self.fields
+                .entry(name.clone())
+                .or_default()
+                .extend(similar_fields.map(|(other, _)| other.clone()));
         }
         visit::visit_item_struct(self, item);
     }

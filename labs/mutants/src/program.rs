@@ -104,10 +104,10 @@ fn generate(
     let with_limits =
         |body: &str| max_iterations.map_or_else(|| body.to_owned(), |max| with_loop_limits(body, max));
     let mut program = Program::default();
-    let mut copied = 0;
+    let mut copied_until = 0;
     for (number, body) in bodies(original)?.into_iter().enumerate() {
-        program.text.push_str(&original[copied..body.bytes.start]);
-        copied = body.bytes.end;
+        program.text.push_str(&original[copied_until..body.bytes.start]);
+        copied_until = body.bytes.end;
         let body_versions: Vec<&Version> = versions.iter().filter(|version| version.body == number).collect();
         if body_versions.is_empty() {
             program.text.push_str(&with_limits(&original[body.bytes]));
@@ -120,7 +120,7 @@ fn generate(
         }
         write_dispatch(selector, &arms, &with_limits(&original[body.bytes]), &mut program);
     }
-    program.text.push_str(&original[copied..]);
+    program.text.push_str(&original[copied_until..]);
     Ok(program)
 }
 
@@ -152,14 +152,14 @@ pub fn blocks(text: &str) -> syn::Result<Vec<Range<usize>>> {
 /// Decision: blocks are identified by number. Byte offsets would shift with every comment edit, and would no longer
 /// match a cached program.
 pub fn block_name(path: &str, blocks: &[Range<usize>], range: &Range<usize>) -> String {
-    let enclosing = blocks.iter().rposition(|block| block.start < range.start && range.end < block.end);
-    format!("{path}#{}", enclosing.map_or(0, |number| number + 1))
+    let enclosing_block = blocks.iter().rposition(|block| block.start < range.start && range.end < block.end);
+    format!("{path}#{}", enclosing_block.map_or(0, |number| number + 1))
 }
 
 /// Instruments each block of a function body to record the first time that the block is entered.
 fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<String> {
     let mut out = String::new();
-    let mut copied = body.start;
+    let mut copied_until = body.start;
     let blocks = (1..).zip(blocks(text)?);
     for (number, block) in blocks.filter(|(_, block)| body.start <= block.start && block.end <= body.end) {
         let offset = block.start + 1;
@@ -171,11 +171,11 @@ fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<Str
                     let _ = std::io::Write::write_all(&mut file.expect(\"the list can be written\"), b\"{path}#{number}\\n\");
                 }}
             }}); }} ",
-            &text[copied..offset]
+            &text[copied_until..offset]
         );
-        copied = offset;
+        copied_until = offset;
     }
-    out.push_str(&text[copied..body.end]);
+    out.push_str(&text[copied_until..body.end]);
     Ok(out)
 }
 
@@ -200,13 +200,13 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
     // If two insertions have the same position, the one for the outer loop comes first.
     loops.insertions.sort_by_key(|(offset, _)| *offset);
     let mut out = String::with_capacity(body.len());
-    let mut copied = 0;
+    let mut copied_until = 0;
     for (offset, text) in loops.insertions {
-        out.push_str(&body[copied..offset]);
+        out.push_str(&body[copied_until..offset]);
         out.push_str(&text);
-        copied = offset;
+        copied_until = offset;
     }
-    out.push_str(&body[copied..]);
+    out.push_str(&body[copied_until..]);
     out
 }
 

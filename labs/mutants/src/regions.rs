@@ -115,8 +115,8 @@ fn parse_lab_and_description(rest: &str) -> Option<(&str, &str)> {
 fn function_below<'a>(marker: usize, functions: &'a [Function], lines: &[&str]) -> Option<&'a Function> {
     let next =
         functions.iter().filter(|function| function.line > marker).min_by_key(|function| function.line)?;
-    let mut between = lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
-    between.all(|line| line.is_empty() || line.starts_with("//")).then_some(next)
+    let mut lines_between = lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
+    lines_between.all(|line| line.is_empty() || line.starts_with("//")).then_some(next)
 }
 
 /// Returns the file with the bodies of all these regions replaced. `new_body` receives the region and its current body.
@@ -129,13 +129,13 @@ pub fn replace_bodies<'a>(
     let mut regions: Vec<&Region> = regions.into_iter().collect();
     regions.sort_by_key(|region| region.body.start);
     let mut out = String::with_capacity(text.len());
-    let mut copied = 0;
+    let mut copied_until = 0;
     for region in regions {
-        out.push_str(&text[copied..region.body.start]);
+        out.push_str(&text[copied_until..region.body.start]);
         out.push_str(&new_body(region, region.body(text)));
-        copied = region.body.end;
+        copied_until = region.body.end;
     }
-    out.push_str(&text[copied..]);
+    out.push_str(&text[copied_until..]);
     out
 }
 

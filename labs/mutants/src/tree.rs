@@ -24,7 +24,7 @@ use std::time::{Duration, Instant, SystemTime};
 const DEBUG: &str = "false";
 /// A setting that has no effect without debug information, but lets Cargo distinguish mutated packages from those of the
 /// course that have none either.
-const DISTINCT: &str = "split-debuginfo='off'";
+const DISTINCT_PROFILE_SETTING: &str = "split-debuginfo='off'";
 
 /// A copy of the workspace. Between builds, its files are identical to the workspace's.
 #[derive(Debug)]
@@ -35,9 +35,9 @@ pub struct Tree<'a> {
     /// The files that may make a package differ from the one in the course.
     differing_files: Vec<String>,
     /// Whether the copy may still contain edits because restoring the files failed.
-    edited: bool,
+    has_edits: bool,
     /// Whether modified packages are built without optimization.
-    quick: bool,
+    is_quick_build: bool,
     /// A lock that keeps other commands from using the copy while this file is open.
     _lock: File,
 }
@@ -104,15 +104,22 @@ impl<'a> Tree<'a> {
         let list = StudentFiles::load(root).map_err(CliError::usage)?;
         let differing_files = changed_paths.chain(list.files().into_iter().map(str::to_owned)).collect();
         let course = root.to_owned();
-        let tree =
-            Tree { workspace, course, files, differing_files, edited: false, quick: false, _lock: lock };
+        let tree = Tree {
+            workspace,
+            course,
+            files,
+            differing_files,
+            has_edits: false,
+            is_quick_build: false,
+            _lock: lock,
+        };
         tree.mirror()?;
         Ok(tree)
     }
 
     /// Switches to the fastest build settings. The resulting programs are slower, so use this only for short runs.
     pub fn build_quickly(&mut self) {
-        self.quick = true;
+        self.is_quick_build = true;
     }
 
     /// Makes the copy identical to the workspace.
@@ -130,8 +137,9 @@ impl<'a> Tree<'a> {
     /// Returns the packages that differ from the course when the copy contains these texts.
     fn modified_packages(&self, texts: &BTreeMap<String, String>) -> Result<ModifiedPackages, CliError> {
         let changed_paths = self.differing_files.iter().chain(texts.keys()).map(String::as_str);
-        let modified = ModifiedPackages::containing(self.files, changed_paths, DEBUG)?.with_setting(DISTINCT);
-        Ok(if self.quick { modified.with_setting("opt-level=0") } else { modified })
+        let modified = ModifiedPackages::containing(self.files, changed_paths, DEBUG)?
+            .with_setting(DISTINCT_PROFILE_SETTING);
+        Ok(if self.is_quick_build { modified.with_setting("opt-level=0") } else { modified })
     }
 
     /// Returns the files of the workspace.
@@ -156,17 +164,17 @@ impl<'a> Tree<'a> {
         texts: &BTreeMap<String, String>,
         work: impl FnOnce(&Self) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
-        if self.edited {
+        if self.has_edits {
             self.mirror()?;
         }
-        self.edited = true;
+        self.has_edits = true;
         let written = texts.iter().try_for_each(|(path, text)| self.write(path, text.as_bytes()));
         let result = written.and_then(|()| work(self));
         for path in texts.keys() {
             self.files.get(path).map_or(Ok(()), |bytes| self.write(path, bytes))?;
         }
         self.copy_mtimes()?;
-        self.edited = false;
+        self.has_edits = false;
         result
     }
 
@@ -298,9 +306,9 @@ impl<'a> Tree<'a> {
             return Ok(BuildOutcome::CompileError(stderr.trim_end().to_owned()));
         }
         let binaries = targets::binaries(&String::from_utf8_lossy(&output.stdout));
-        let renamed: Result<Vec<Binary>, CliError> =
+        let renamed_binaries: Result<Vec<Binary>, CliError> =
             binaries.iter().map(|binary| binary.move_aside(name)).collect();
-        Ok(BuildOutcome::Suites(run::list_suites(renamed?)?))
+        Ok(BuildOutcome::Suites(run::list_suites(renamed_binaries?)?))
     }
 }
 

@@ -73,7 +73,7 @@ where
             let call = wire.call(Packet { from: recorder.node(), stamp: Some(sent), body });
             let reply =
                 tokio::time::timeout(CALL_TIMEOUT, call).await.or(Err(RpcError::DeadlineExceeded))??;
-            let response: Response = decode(&reply.body).map_err(invalid)?;
+            let response: Response = decode(&reply.body).map_err(invalid_data_error)?;
             let text = summarize(&response);
             let event = Event::RpcRecv { from: to, method: method.clone(), is_reply: true, text };
             recorder.record(event, None, reply.stamp);
@@ -125,7 +125,8 @@ where
         let service = self.service.clone();
         let recorder = self.recorder.clone();
         Box::pin(async move {
-            let (request, span): (S::Req, Option<Stamp>) = decode(&packet.body).map_err(invalid)?;
+            let (request, span): (S::Req, Option<Stamp>) =
+                decode(&packet.body).map_err(invalid_data_error)?;
             let from = packet.from;
             let method = method_name(&request);
             let event =
@@ -140,7 +141,7 @@ where
     }
 }
 
-fn invalid(error: String) -> ServerError {
+fn invalid_data_error(error: String) -> ServerError {
     ServerError::new(ErrorKind::InvalidData, error)
 }
 
@@ -152,9 +153,9 @@ fn method_name(request: &impl RequestName) -> String {
 /// Returns the arguments or the result: `txn: 7` for `Vote { txn: 7 }`, and `true` for `Vote(true)`.
 fn summarize(message: &dyn Debug) -> String {
     // Formatting stops at the limit, so a large message costs no more than a small one.
-    let mut limited = Limited(String::new());
-    let is_complete = write!(limited, "{message:?}").is_ok();
-    let text = limited.0.trim_start_matches(|character| !matches!(character, '(' | '{'));
+    let mut writer = LimitedWriter(String::new());
+    let is_complete = write!(writer, "{message:?}").is_ok();
+    let text = writer.0.trim_start_matches(|character| !matches!(character, '(' | '{'));
     let text = text.get(1..text.len().saturating_sub(usize::from(is_complete))).unwrap_or_default().trim();
     if is_complete && text.chars().count() <= MAX_MESSAGE_CHARS {
         return text.to_owned();
@@ -162,9 +163,9 @@ fn summarize(message: &dyn Debug) -> String {
     text.chars().take(MAX_MESSAGE_CHARS - 1).chain(['…']).collect()
 }
 
-struct Limited(String);
+struct LimitedWriter(String);
 
-impl Write for Limited {
+impl Write for LimitedWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.0.extend(text.chars().take(2 * MAX_MESSAGE_CHARS));
         // Room for characters of four bytes, and for the method's name.

@@ -27,7 +27,7 @@ struct State {
     spans: BTreeMap<u64, OpenSpan>,
     last_id: u64,
     /// The spans that have been entered, innermost last.
-    entered: Vec<u64>,
+    entered_spans: Vec<u64>,
 }
 
 struct OpenSpan {
@@ -79,13 +79,13 @@ fn recorder() -> Option<Recorder> {
 }
 
 /// Returns the innermost span of this node. If a guard is held across an `await`, other nodes' spans are entered too.
-fn innermost(node: Node) -> Option<Id> {
+fn innermost_span(node: Node) -> Option<Id> {
     STATE.with_borrow(|state| {
         let belongs_to_node = |id: &&u64| {
             let recorder = state.spans.get(id).and_then(|span| span.recorder.as_ref());
             recorder.is_some_and(|recorder| recorder.node() == node)
         };
-        state.entered.iter().rev().find(belongs_to_node).map(|id| Id::from_u64(*id))
+        state.entered_spans.iter().rev().find(belongs_to_node).map(|id| Id::from_u64(*id))
     })
 }
 
@@ -95,7 +95,7 @@ fn with_span<T>(id: &Id, action: impl FnOnce(&mut OpenSpan) -> T) -> Option<T> {
 
 /// Returns the first record of the current span.
 pub(crate) fn current_span() -> Option<Stamp> {
-    with_span(&innermost(recorder()?.node())?, |span| span.start)?
+    with_span(&innermost_span(recorder()?.node())?, |span| span.start)?
 }
 
 /// Returns a span that stands for a caller's span on this node.
@@ -115,12 +115,13 @@ impl Subscriber for Recording {
 
     fn event(&self, event: &tracing::Event<'_>) {
         let Some(recorder) = recorder() else { return };
-        let parent = if event.is_contextual() { innermost(recorder.node()) } else { event.parent().cloned() };
+        let parent =
+            if event.is_contextual() { innermost_span(recorder.node()) } else { event.parent().cloned() };
         let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
         let (span, inherited) = parent.unwrap_or_default();
         let is_state = event.metadata().target() == STATE_TARGET;
         let mut fields = if is_state { Fields::new() } else { inherited };
-        event.record(&mut Collect(&mut fields));
+        event.record(&mut FieldCollector(&mut fields));
         let event = if is_state {
             Event::Published { fields }
         } else {
@@ -133,12 +134,13 @@ impl Subscriber for Recording {
     fn new_span(&self, attributes: &Attributes<'_>) -> Id {
         let metadata = attributes.metadata();
         let recorder = recorder();
-        let contextual = || innermost(recorder.as_ref()?.node());
-        let parent = if attributes.is_contextual() { contextual() } else { attributes.parent().cloned() };
+        let contextual_parent = || innermost_span(recorder.as_ref()?.node());
+        let parent =
+            if attributes.is_contextual() { contextual_parent() } else { attributes.parent().cloned() };
         let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
         let (parent, mut fields) = parent.unwrap_or_default();
         let mut new_fields = Fields::new();
-        attributes.record(&mut Collect(&mut new_fields));
+        attributes.record(&mut FieldCollector(&mut new_fields));
         fields.extend(new_fields.clone());
         let start = recorder.as_ref().filter(|_| metadata.target() != module_path!()).map(|recorder| {
             let event = Event::SpanStart { name: metadata.name().to_owned(), fields: new_fields, parent };
@@ -153,25 +155,25 @@ impl Subscriber for Recording {
 
     fn record(&self, id: &Id, values: &Record<'_>) {
         let mut fields = Fields::new();
-        values.record(&mut Collect(&mut fields));
+        values.record(&mut FieldCollector(&mut fields));
         with_span(id, |span| span.fields.append(&mut fields));
     }
 
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn enter(&self, id: &Id) {
-        let _ = STATE.try_with(|state| state.borrow_mut().entered.push(id.into_u64()));
+        let _ = STATE.try_with(|state| state.borrow_mut().entered_spans.push(id.into_u64()));
     }
 
     fn exit(&self, id: &Id) {
         let _ = STATE.try_with(|state| {
-            let entered = &mut state.borrow_mut().entered;
+            let entered = &mut state.borrow_mut().entered_spans;
             entered.iter().rposition(|other| *other == id.into_u64()).map(|index| entered.remove(index))
         });
     }
 
     fn current_span(&self) -> Current {
-        let id = recorder().and_then(|recorder| innermost(recorder.node()));
+        let id = recorder().and_then(|recorder| innermost_span(recorder.node()));
         let current = id.and_then(|id| with_span(&id, |span| Current::new(id.clone(), span.metadata)));
         current.unwrap_or_else(Current::none)
     }
@@ -200,7 +202,7 @@ impl Subscriber for Recording {
 }
 
 /// Keeps numbers, booleans and strings as such, and formats all other values.
-struct Collect<'a>(&'a mut Fields);
+struct FieldCollector<'a>(&'a mut Fields);
 
 macro_rules! keep_types {
     ($($method:ident: $type:ty),*) => { $(
@@ -210,7 +212,7 @@ macro_rules! keep_types {
     )* };
 }
 
-impl Visit for Collect<'_> {
+impl Visit for FieldCollector<'_> {
     keep_types!(record_u64: u64, record_i64: i64, record_f64: f64, record_bool: bool, record_str: &str);
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {

@@ -38,7 +38,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let seed = arguments.seed();
     let part = arguments.part.as_str();
     let count = arguments.count.get();
-    let mut ask: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
+    let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
         if RAFT_PARTS.contains(&part) && !arguments.page {
             let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
             Box::new(move |number| quiz.question(number))
@@ -53,7 +53,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
         };
     let mut score = Score::default();
     for number in 1..=count {
-        let Some(question) = ask(number - 1 + arguments.first)? else {
+        let Some(question) = next_question(number - 1 + arguments.first)? else {
             println!("There are no more questions for {}.", arguments.part);
             break;
         };

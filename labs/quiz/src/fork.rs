@@ -46,9 +46,9 @@ impl Fork {
         let other = other.first()?;
         let last = index.checked_sub(1).map(|last| Step::from_record(&records[last]));
         // One run is still in this step, but the other may already have moved on.
-        let continued =
+        let continued_step =
             last.filter(|last| *last == Step::from_record(original) || *last == Step::from_record(other));
-        let step = continued
+        let step = continued_step
             .or_else(|| Some(Step::from_record(original)).filter(|step| *step == Step::from_record(other)))?;
         Some(Fork { step, position: index })
     }
@@ -63,14 +63,16 @@ impl Fork {
 
     /// Returns the position of the step's last record.
     pub fn end(self, records: &[Record]) -> usize {
-        let simultaneous = records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
-        let last = simultaneous.enumerate().filter(|(_, record)| record.at.node == self.step.node).last();
+        let same_time_records =
+            records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
+        let last =
+            same_time_records.enumerate().filter(|(_, record)| record.at.node == self.step.node).last();
         self.position + last.map_or(0, |(index, _)| index)
     }
 
     /// Returns what the server does from this position on, as short phrases.
     pub fn outcome(self, rest: &[Record]) -> Outcome {
-        let step: Vec<&Record> = self.step.rest(rest).collect();
+        let step: Vec<&Record> = self.step.remaining_records(rest).collect();
         let mut phrases = Outcome::new();
         for (index, record) in step.iter().enumerate() {
             let is_superseded = step[index + 1..].iter().any(|next| supersedes(&next.event, &record.event));
@@ -107,10 +109,10 @@ pub fn is_action(event: &Event) -> bool {
 
 /// Whether the later event makes the earlier one redundant.
 fn supersedes(later: &Event, earlier: &Event) -> bool {
-    let advances = |event: &Event| {
+    let is_progress = |event: &Event| {
         matches!(event, Event::CoordCommit { .. } | Event::ServerCommit { .. } | Event::Apply { .. })
     };
-    advances(earlier) && later.action() == earlier.action()
+    is_progress(earlier) && later.action() == earlier.action()
 }
 
 /// Describes the state of a server in one line.

@@ -67,7 +67,7 @@ impl QuestionMaker {
     }
 
     /// Records what a question was about, so that it is not asked again.
-    pub(crate) fn remember(&mut self, replayed: &ReplayedRun, fork: Fork, outcomes: &Outcomes) {
+    pub(crate) fn mark_used(&mut self, replayed: &ReplayedRun, fork: Fork, outcomes: &Outcomes) {
         self.used_functions.push(self.function_name(outcomes));
         self.moments.insert(replayed.moment(fork));
     }

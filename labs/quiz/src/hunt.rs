@@ -38,9 +38,9 @@ pub struct PlantedBug {
     /// The total number of tests in the part.
     pub tests: usize,
     /// The rules and test expectations that it breaks.
-    pub breaks: BTreeSet<String>,
+    pub broken_checks: BTreeSet<String>,
     /// The number of debugger steps in the shortest failing run. `None` if the debugger cannot show any of these runs.
-    pub steps: Option<usize>,
+    pub step_count: Option<usize>,
 }
 
 /// Runs the command.
@@ -74,25 +74,25 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     if let Some(count) = arguments.measure {
         return measure(&mut maker, count);
     }
-    let planted = maker.find_bug(&workspace)?;
-    let revealed = format!(
+    let planted_bug = maker.find_bug(&workspace)?;
+    let solution_text = format!(
         "{}\nFailing tests: {}.\n",
-        format_diff(&planted.change, &maker.code().sources),
-        planted.failing_tests.join(", ")
+        format_diff(&planted_bug.change, &maker.code().sources),
+        planted_bug.failing_tests.join(", ")
     );
-    std::fs::write(&solution_file, revealed)
+    std::fs::write(&solution_file, solution_text)
         .with_context(|| format!("cannot write {}", solution_file.display()))?;
-    plant(&workspace, &planted.change, maker.code(), &folder)?;
+    plant(&workspace, &planted_bug.change, maker.code(), &folder)?;
     println!(
         "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests fail because of \
          it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and explain in one sentence what was \
          wrong. Any fix that makes all tests pass is accepted. The first build takes a few minutes.\nTo see the \
          bug: cargo labs hunt {part} --reveal\nTo plant the same bug again: cargo labs hunt {part} --seed {seed}",
         folder.display(),
-        planted.failing_tests.len(),
-        planted.tests,
+        planted_bug.failing_tests.len(),
+        planted_bug.tests,
         folder.display(),
-        planted.change.package,
+        planted_bug.change.package,
     );
     Ok(ExitCode::SUCCESS)
 }
@@ -104,10 +104,12 @@ fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError
         if remaining == 0 {
             break;
         }
-        if let Some(PlantedBug { change, failing_tests, tests, breaks, steps }) = maker.evaluate(number)? {
+        if let Some(PlantedBug { change, failing_tests, tests, broken_checks, step_count: steps }) =
+            maker.evaluate(number)?
+        {
             let description = describe_change(&change, &maker.code().sources);
             let line = json!({
-                "change": description, "noticed_by": failing_tests, "tests": tests, "breaks": breaks, "steps": steps,
+                "change": description, "noticed_by": failing_tests, "tests": tests, "breaks": broken_checks, "steps": steps,
             });
             println!("{line}");
             remaining -= 1;
@@ -136,9 +138,9 @@ impl QuestionMaker {
     /// Returns an error if the unchanged code fails a test, a program cannot be started, or no change is suitable.
     pub fn find_bug(&mut self, workspace: &Workspace) -> Result<PlantedBug, CliError> {
         for number in self.candidates()?.into_iter().take(MAX_CHANGES) {
-            let Some(planted) = self.evaluate(number)? else { continue };
-            if compiles_without_warnings(workspace, &planted.change, &self.changed)? {
-                return Ok(planted);
+            let Some(planted_bug) = self.evaluate(number)? else { continue };
+            if compiles_without_warnings(workspace, &planted_bug.change, &self.program)? {
+                return Ok(planted_bug);
             }
         }
         Err(CliError::failed("cannot plant a bug: no small change to this code is suitable"))
@@ -158,7 +160,7 @@ impl QuestionMaker {
         if let Some(name) = self.unfinished_test(&baseline) {
             return Err(CliError::usage(format!("your code times out in test {name}; fix that first")));
         }
-        let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).collect();
+        let mut numbers: Vec<usize> = (1..=self.program.changes.len()).collect();
         self.rng.shuffle(&mut numbers);
         numbers.retain(|number| self.belongs_to_part(*number));
         Ok(numbers)
@@ -182,19 +184,25 @@ impl QuestionMaker {
         }
         let failing_tests = failed.iter().map(|line| line.scenario.clone()).collect();
         failed.sort_by_key(|line| line.events);
-        let steps = failed.iter().find_map(|line| self.steps(number, line));
+        let steps = failed.iter().find_map(|line| self.count_steps(number, line));
         if steps.is_some_and(|steps| steps > MAX_STEPS) {
             return Ok(None);
         }
-        let breaks = failed.iter().filter_map(broken_check).collect();
-        Ok(Some(PlantedBug { change: self.change(number).clone(), failing_tests, tests, breaks, steps }))
+        let broken_checks = failed.iter().filter_map(broken_check).collect();
+        Ok(Some(PlantedBug {
+            change: self.change(number).clone(),
+            failing_tests,
+            tests,
+            broken_checks,
+            step_count: steps,
+        }))
     }
 
     /// Returns the number of steps that the debugger shows for this run.
-    fn steps(&self, number: usize, line: &RunLine) -> Option<usize> {
-        let suite = self.changed.suites.first().filter(|_| self.changed.has_scripts())?;
-        let program = self.changed.program(&suite.binary, number);
-        let (script, _) = convert_run(&program, &line.scenario, line.seed, &self.changed.root).ok()?;
+    fn count_steps(&self, number: usize, line: &RunLine) -> Option<usize> {
+        let suite = self.program.suites.first().filter(|_| self.program.has_scripts())?;
+        let program = self.program.program(&suite.binary, number);
+        let (script, _) = convert_run(&program, &line.scenario, line.seed, &self.program.root).ok()?;
         Some(script.steps.len())
     }
 }

@@ -22,7 +22,7 @@ use tempfile::TempDir;
 /// The maximum number of changes to replay per run: enough to yield a few points with several possible answers.
 const MAX_CHANGES: usize = 80;
 /// The minimum number of questions per run. In a long quiz, each run supplies up to 1/`TARGET_RUNS` of the questions.
-const MIN_PER_RUN: usize = 3;
+const MIN_QUESTIONS_PER_RUN: usize = 3;
 const TARGET_RUNS: usize = 8;
 /// The number of runs to examine before giving up.
 const MAX_RUNS: usize = 15;
@@ -40,7 +40,7 @@ const MAX_CHECKED_CHANGES: usize = 4;
 
 /// Creates the questions for a part.
 pub struct QuestionMaker {
-    pub(crate) changed: MutatedProgram,
+    pub(crate) program: MutatedProgram,
     part: String,
     pub(crate) rng: Rng,
     folder: TempDir,
@@ -60,7 +60,7 @@ pub struct QuestionMaker {
     long_tests: BTreeSet<String>,
     /// The runs used for questions so far, each with its remaining question quota.
     replayed_runs: Vec<(ReplayedRun, usize)>,
-    per_run: usize,
+    questions_per_run: usize,
 }
 
 impl QuestionMaker {
@@ -72,7 +72,7 @@ impl QuestionMaker {
         let folder = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
 
         Ok(QuestionMaker {
-            changed,
+            program: changed,
             part: part.to_owned(),
             rng: Rng::with_seed(seed),
             folder,
@@ -84,13 +84,13 @@ impl QuestionMaker {
             used_changes: BTreeSet::new(),
             long_tests: BTreeSet::new(),
             replayed_runs: Vec::new(),
-            per_run: MIN_PER_RUN,
+            questions_per_run: MIN_QUESTIONS_PER_RUN,
         })
     }
 
     /// Sets the expected number of questions.
     pub fn set_expected_count(&mut self, questions: usize) {
-        self.per_run = MIN_PER_RUN.max(questions / TARGET_RUNS);
+        self.questions_per_run = MIN_QUESTIONS_PER_RUN.max(questions / TARGET_RUNS);
     }
 
     /// Creates question `number`, counting from 1. Returns `None` if there are no more questions.
@@ -107,7 +107,7 @@ impl QuestionMaker {
 
     /// Returns the code that the questions are about.
     pub fn code(&self) -> &MutatedProgram {
-        &self.changed
+        &self.program
     }
 
     /// Returns a temporary directory that is deleted when `self` is dropped.
@@ -117,7 +117,7 @@ impl QuestionMaker {
 
     /// Returns the change with this 1-based number.
     pub(crate) fn change(&self, number: usize) -> &GeneratedMutant {
-        &self.changed.changes[number - 1]
+        &self.program.changes[number - 1]
     }
 
     /// Whether the change is in a function that students write for this part.
@@ -151,8 +151,8 @@ impl QuestionMaker {
         // Replaying an exploration with each change would take thousands of runs.
         tests.retain(|(_, test)| {
             test.seeded
-                || !self.changed.has_scripts()
-                || script_path(&test.name, &self.changed.root).is_some()
+                || !self.program.has_scripts()
+                || script_path(&test.name, &self.program.root).is_some()
         });
         let mut passed = !self.replayed_runs.is_empty();
         for number in self.replayed_runs.len()..MAX_RUNS {
@@ -168,7 +168,7 @@ impl QuestionMaker {
             }
             let replayed = self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
             let question = ask(self, &replayed, number)?;
-            let remaining = self.per_run - usize::from(question.is_some());
+            let remaining = self.questions_per_run - usize::from(question.is_some());
             self.replayed_runs.push((replayed, remaining));
             if question.is_some() {
                 return Ok(question);
@@ -189,7 +189,7 @@ impl QuestionMaker {
             let tests = suite.scenarios.iter().filter(|test| test.part == self.part);
             tests.map(|test| (suite.binary.clone(), test.clone())).collect::<Vec<_>>()
         };
-        self.changed.suites.iter().flat_map(tests_in).collect()
+        self.program.suites.iter().flat_map(tests_in).collect()
     }
 
     /// Runs a test with this change. Number 0 is the unchanged code.
@@ -200,37 +200,39 @@ impl QuestionMaker {
         test: &str,
         seed: u64,
     ) -> Result<Option<Trace>, CliError> {
-        Trace::from_test(&self.changed.program(binary, number), test, seed)
+        Trace::from_test(&self.program.program(binary, number), test, seed)
     }
 
     /// Converts the run to a script, which the debugger can show step by step. Returns the run itself if it cannot be
     /// converted.
     pub(crate) fn as_script(&self, run: &Run) -> Result<Run, CliError> {
-        let code = self.changed.program(&run.binary, 0);
-        let converted = if self.changed.has_scripts() {
-            convert_run(&code, &run.test.name, run.seed, &self.changed.root).ok()
+        let code = self.program.program(&run.binary, 0);
+        let converted_script = if self.program.has_scripts() {
+            convert_run(&code, &run.test.name, run.seed, &self.program.root).ok()
         } else {
             None
         };
         let file = self.folder.path().join("run.script");
-        let mut scripted = Run { script: None, ..run.clone() };
-        if let Some((script, _)) = converted.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS) {
+        let mut scripted_run = Run { script: None, ..run.clone() };
+        if let Some((script, _)) =
+            converted_script.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS)
+        {
             std::fs::write(&file, script.text())
                 .with_context(|| format!("cannot write {}", file.display()))?;
             let trace = Trace::from_script(&code, &file)?;
             if trace.passed() {
-                scripted.script = Some((script, file));
-                scripted.trace = trace;
+                scripted_run.script = Some((script, file));
+                scripted_run.trace = trace;
             }
         }
-        Ok(scripted)
+        Ok(scripted_run)
     }
 
     /// Returns a random selection of the changes that can affect this run.
     pub(crate) fn reachable_changes(&mut self, run: &Run) -> Result<Vec<usize>, CliError> {
         let covered = covered_blocks(&run.binary, &run.test.name, Seeds::Only(run.seed))?;
-        let is_reached = |number: &usize| covered.contains(&self.changed.changes[number - 1].block);
-        let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).filter(is_reached).collect();
+        let is_reached = |number: &usize| covered.contains(&self.program.changes[number - 1].block);
+        let mut numbers: Vec<usize> = (1..=self.program.changes.len()).filter(is_reached).collect();
         self.rng.shuffle(&mut numbers);
         // A question about lines needs four deletions.
         numbers.sort_by_key(|number| self.change(*number).mutant.kind != Kind::Removed);
@@ -254,7 +256,7 @@ impl QuestionMaker {
                     return Ok(());
                 };
                 let program =
-                    self.changed.program(&run.binary, number).with_variable(TIME_LIMIT_VAR, &time_limit);
+                    self.program.program(&run.binary, number).with_variable(TIME_LIMIT_VAR, &time_limit);
                 let trace = match &run.script {
                     None => Trace::from_test(&program, &run.test.name, run.seed)?,
                     Some((_, script)) => Trace::from_script(&program, script).ok(),
@@ -278,14 +280,14 @@ impl QuestionMaker {
         is_enough: impl Fn(&[RunLine]) -> bool,
     ) -> Result<Vec<RunLine>, CliError> {
         let mut lines = Vec::new();
-        for suite in &self.changed.suites {
+        for suite in &self.program.suites {
             let tests = suite.scenarios.iter().filter(|test| test.part == self.part);
             let names: Vec<String> = tests.map(|test| test.name.clone()).collect();
             if names.is_empty() {
                 continue;
             }
             let request = request(names, Seeds::UntilFailure(SEEDS));
-            let (_folder, program) = with_folder(&self.changed.program(&suite.binary, number))?;
+            let (_folder, program) = with_folder(&self.program.program(&suite.binary, number))?;
             program.run_while(&request, Some(RUN_TIMEOUT), |line| {
                 let has_result = line.is_some();
                 lines.extend(line);
@@ -300,7 +302,7 @@ impl QuestionMaker {
         let seeds = if run.test.seeded { CHECKED_SEEDS } else { 1 };
         let names = vec![run.test.name.clone()];
         let request = request(names, Seeds::UpTo(seeds));
-        let (_folder, program) = with_folder(&self.changed.program(&run.binary, number))?;
+        let (_folder, program) = with_folder(&self.program.program(&run.binary, number))?;
         let mut reports = Vec::new();
         program.run_within(&request, Some(RUN_TIMEOUT), |line| {
             reports.push(consequence(&line, false).map(|report| without_details(&report)));
@@ -348,7 +350,7 @@ impl QuestionMaker {
         let names = self.tests().into_iter().map(|(_, test)| test.name).collect();
         let request = request(names, Seeds::RangeUntilFailure(0, SEEDS));
         let mut passed = true;
-        let (_folder, program) = with_folder(&self.changed.program(binary, number))?;
+        let (_folder, program) = with_folder(&self.program.program(binary, number))?;
         program.run_while(&request, Some(RUN_TIMEOUT), |line| {
             passed = line.is_some_and(|line| line.verdict == RunVerdict::Pass);
             passed

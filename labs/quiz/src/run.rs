@@ -127,8 +127,8 @@ impl Step {
     }
 
     /// Returns the remaining records of this step. `records` must start in the step or after it.
-    pub fn rest(self, records: &[Record]) -> impl Iterator<Item = &Record> {
-        let simultaneous = records.iter().take_while(move |record| record.t_ns == self.t_ns);
-        simultaneous.filter(move |record| record.at.node == self.node)
+    pub fn remaining_records(self, records: &[Record]) -> impl Iterator<Item = &Record> {
+        let same_time_records = records.iter().take_while(move |record| record.t_ns == self.t_ns);
+        same_time_records.filter(move |record| record.at.node == self.node)
     }
 }

@@ -93,16 +93,16 @@ fn ask(maker: &mut QuestionMaker, part: &str, question_file: &Path) -> Result<Ex
 /// Removes all unnecessary steps from the script, and prints the shortest version that still shows the difference.
 fn reveal(maker: &QuestionMaker, question: &ScriptQuestion) -> Result<ExitCode, CliError> {
     let file = maker.folder().join("short.script");
-    let script_with =
+    let script_text =
         |steps: &[String]| Script { head: question.example.head.clone(), steps: steps.to_vec() }.text();
     let binary = &maker.code().suites[0].binary;
     let divergence = |steps: &[String]| {
-        std::fs::write(&file, script_with(steps)).ok()?;
+        std::fs::write(&file, script_text(steps)).ok()?;
         let original = maker.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
         Fork::between(&original, &maker.play_script(binary, question.number, &file).ok()?)
     };
-    let short = ddmin(&question.example.steps, |steps| divergence(steps).is_some());
-    print!("{}", script_with(&short));
+    let minimal_steps = ddmin(&question.example.steps, |steps| divergence(steps).is_some());
+    print!("{}", script_text(&minimal_steps));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -143,7 +143,7 @@ fn describe_divergence(original: &Trace, other: &Trace) -> Option<String> {
     let fork = Fork::at(&records, index, &rest);
     let next = |rest: &[Record]| {
         let step: Vec<&Record> = match fork {
-            Some(fork) => fork.step.rest(rest).collect(),
+            Some(fork) => fork.step.remaining_records(rest).collect(),
             None => rest.iter().take(1).collect(),
         };
         let state = step.iter().rev().find_map(|record| Some((record.at.node, record.state?)));
@@ -173,6 +173,6 @@ impl QuestionMaker {
 
     /// Plays a script with this change. Number 0 is the unchanged code.
     fn play_script(&self, binary: &Binary, number: usize, script: &Path) -> Result<Trace, CliError> {
-        Trace::from_script(&self.changed.program(binary, number), script)
+        Trace::from_script(&self.program.program(binary, number), script)
     }
 }

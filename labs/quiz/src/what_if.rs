@@ -55,7 +55,7 @@ impl QuestionMaker {
         let right = self.rng.usize(..=options.len());
         options.insert(right, number);
         let choice = |option: &usize| {
-            let other = describe_change(self.change(*option), &self.changed.sources);
+            let other = describe_change(self.change(*option), &self.program.sources);
             let explanation =
                 (*option != number).then(|| format!("is the result of a different change: {other}."));
             Choice { text: consequences[option].to_owned(), why: explanation.unwrap_or_default() }
@@ -67,7 +67,7 @@ impl QuestionMaker {
         Ok(Some(Question {
             test: run.test.name.clone(),
             seed: run.seed,
-            before: format_diff(&change, &self.changed.sources),
+            before: format_diff(&change, &self.program.sources),
             text: format!(
                 "Suppose that your code has this change, and you run {}: {} What does the test report, apart from the exact numbers?",
                 run.test.name, run.test.sentence

@@ -27,13 +27,13 @@ struct Answer {
     /// The changes that lead to this outcome. Empty for the unchanged code.
     changes: Vec<usize>,
     /// One of these changes that passes all tests, if there is one.
-    accepted: Option<usize>,
+    accepted_change: Option<usize>,
 }
 
 impl Answer {
     /// Returns the change to name in the explanation.
     fn change(&self) -> Option<usize> {
-        self.accepted.or(self.changes.first().copied())
+        self.accepted_change.or(self.changes.first().copied())
     }
 }
 
@@ -58,7 +58,7 @@ impl QuestionMaker {
                 continue;
             }
             let distractors = self.wrong_answers(replayed, outcomes, is_about_own_code)?;
-            if is_about_own_code && distractors.iter().all(|answer| answer.accepted.is_none()) {
+            if is_about_own_code && distractors.iter().all(|answer| answer.accepted_change.is_none()) {
                 continue;
             }
             let Some((question, numbers)) = self.build_question(replayed, *fork, distractors) else {
@@ -66,7 +66,7 @@ impl QuestionMaker {
             };
             let form = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
             if !self.used_topics.contains(&form) && self.is_repeatable(replayed, &numbers)? {
-                self.remember(replayed, *fork, outcomes);
+                self.mark_used(replayed, *fork, outcomes);
                 self.used_topics.insert(form);
                 return Ok(Some(question));
             }
@@ -84,18 +84,18 @@ impl QuestionMaker {
     ) -> Result<Vec<Answer>, CliError> {
         let mut distractors = Vec::new();
         for (outcome, changes) in outcomes {
-            let mut accepted = None;
-            let likely = changes.iter().filter(|number| replayed.passes(**number));
-            for number in likely.take(if is_about_own_code { MAX_CHECKED } else { 0 }) {
+            let mut accepted_change = None;
+            let passing_changes = changes.iter().filter(|number| replayed.passes(**number));
+            for number in passing_changes.take(if is_about_own_code { MAX_CHECKED } else { 0 }) {
                 if self.is_accepted(&replayed.run.binary, *number)? {
-                    accepted = Some(*number);
+                    accepted_change = Some(*number);
                     break;
                 }
             }
-            distractors.push(Answer { outcome: outcome.clone(), changes: changes.clone(), accepted });
+            distractors.push(Answer { outcome: outcome.clone(), changes: changes.clone(), accepted_change });
         }
         self.rng.shuffle(&mut distractors);
-        distractors.sort_by_key(|answer| answer.accepted.is_none());
+        distractors.sort_by_key(|answer| answer.accepted_change.is_none());
         Ok(distractors)
     }
 
@@ -107,8 +107,11 @@ impl QuestionMaker {
         distractors: Vec<Answer>,
     ) -> Option<(Question, Vec<usize>)> {
         let ReplayedRun { run, records, .. } = replayed;
-        let actual =
-            Answer { outcome: fork.outcome(&records[fork.position..]), changes: Vec::new(), accepted: None };
+        let actual = Answer {
+            outcome: fork.outcome(&records[fork.position..]),
+            changes: Vec::new(),
+            accepted_change: None,
+        };
         let mut answers = vec![actual];
         for answer in distractors {
             answers.push(answer);
@@ -144,8 +147,8 @@ impl QuestionMaker {
             ),
             choices,
             right: answers.iter().position(|answer| answer.changes.is_empty()).unwrap_or_default(),
-            after: table(fork.step.rest(rest), false),
-            is_about_own_code: answers.iter().any(|answer| answer.accepted.is_some()),
+            after: table(fork.step.remaining_records(rest), false),
+            is_about_own_code: answers.iter().any(|answer| answer.accepted_change.is_some()),
             lines,
             source: run.test.source.clone(),
             moment: run.script.as_ref().map(|(script, _)| Moment::at(script, fork.step.t_ns)),
@@ -155,8 +158,9 @@ impl QuestionMaker {
 
     fn choice(&self, text: String, answer: &Answer) -> Choice {
         let explanation = answer.change().map(|number| {
-            let change = describe_change(self.change(number), &self.changed.sources);
-            let tests = if answer.accepted.is_some() { " All tests pass with this change, too." } else { "" };
+            let change = describe_change(self.change(number), &self.program.sources);
+            let tests =
+                if answer.accepted_change.is_some() { " All tests pass with this change, too." } else { "" };
             format!("is what your code would do with this change: {change}.{tests}")
         });
         Choice { text, why: explanation.unwrap_or_default() }
@@ -197,7 +201,7 @@ fn texts(answers: &[Answer]) -> Vec<String> {
 
 /// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
-    let is_alike = |left: &String, right: &String| {
+    let is_similar = |left: &String, right: &String| {
         let prefix = |text: &String| text.trim_end_matches("; …").to_owned();
         let is_open = left.ends_with('…') || right.ends_with('…');
         let left_prefix = prefix(left);
@@ -209,7 +213,7 @@ pub fn are_distinct(texts: &[String]) -> bool {
         .iter()
         .enumerate()
         .flat_map(|(number, left)| texts[number + 1..].iter().map(move |right| (left, right)));
-    !pairs.any(|(left, right)| is_alike(left, right))
+    !pairs.any(|(left, right)| is_similar(left, right))
 }
 
 /// Formats the first or last few of these records as a table with one column per node, up to a maximum number of nodes.

@@ -39,10 +39,11 @@ impl QuestionMaker {
     ) -> Result<Option<Question>, CliError> {
         let run = &replayed.run;
         let mut reports = replayed.consequences(false);
-        let deletions = deletions(&self.changed.changes, &self.changed.sources);
+        let deletions = deletions(&self.program.changes, &self.program.sources);
         reports.retain(|number, _| deletions.contains(&(number - 1)));
-        let failing = reports.iter().filter(|(_, report)| !is_pass(report)).map(|(number, _)| *number);
-        for correct in self.unused_changes(failing) {
+        let failing_changes =
+            reports.iter().filter(|(_, report)| !is_pass(report)).map(|(number, _)| *number);
+        for correct in self.unused_changes(failing_changes) {
             let report = without_details(reports[&correct]);
             let mut others: Vec<usize> = reports.keys().copied().collect();
             others.retain(|number| without_details(reports[number]) != report);

@@ -45,9 +45,9 @@ fn a_question_shows_the_state_before_its_step_and_the_event_that_starts_it() {
     let request = in_term(2, Record { event, ..vote(1, 2, 20, 2) });
     let records = [in_term(1, vote(1, 1, 10, 1)), request, in_term(2, vote(1, 3, 20, 2))];
     let fork = Fork::at(&records, 2, &[vote(2, 1, 30, 2)]).expect("the runs diverge in one step");
-    let shown = situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
-    assert!(shown.starts_with("s1 is a follower in term 1 "), "{shown}");
-    assert!(shown.ends_with("Now: ← s3 VoteRequest t2."), "{shown}");
+    let rendered = situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
+    assert!(rendered.starts_with("s1 is a follower in term 1 "), "{rendered}");
+    assert!(rendered.ends_with("Now: ← s3 VoteRequest t2."), "{rendered}");
     // Proposals and failed calls are not recorded, so nothing would explain why the server acts.
     assert_eq!(situation(fork, &records[..1], &records[2..]), None);
 }
@@ -79,13 +79,13 @@ fn a_change_is_shown_as_a_diff() {
     let offset = text.find("b();").expect("the text contains it");
     let mutant =
         Mutant { kind: Kind::Removed, body: 0, line: 3, at: offset..offset + 4, new: "d();".to_owned() };
-    let shown = quiz::question::diff_with_context(text, &mutant);
-    assert_eq!(shown, "    fn f() {\n        a();\n  -     b();\n  +     d();\n        c();\n    }\n");
-    let change = generated("raft/src/core/election.rs", "lab2a", mutant);
+    let rendered = quiz::question::diff_with_context(text, &mutant);
+    assert_eq!(rendered, "    fn f() {\n        a();\n  -     b();\n  +     d();\n        c();\n    }\n");
+    let change = generated_mutant("raft/src/core/election.rs", "lab2a", mutant);
     assert_eq!(quiz::question::change_location(&change), "election.rs:3");
 }
 
-fn generated(path: &str, lab: &str, mutant: Mutant) -> GeneratedMutant {
+fn generated_mutant(path: &str, lab: &str, mutant: Mutant) -> GeneratedMutant {
     let package = if lab < "lab3" { "raft" } else { "kvserver" };
     GeneratedMutant {
         path: path.to_owned(),
@@ -109,21 +109,30 @@ fn a_small_part_includes_changes_of_earlier_parts() {
             at: number..number,
             new: String::new(),
         };
-        (0..count * 10).map(|number| generated(&format!("{lab}.rs"), lab, change(number))).collect::<Vec<_>>()
+        (0..count * 10)
+            .map(|number| generated_mutant(&format!("{lab}.rs"), lab, change(number)))
+            .collect::<Vec<_>>()
     };
     let changes = [functions("lab2b", 30), functions("lab2c", 4), functions("lab3a", 9)].concat();
     let count_in =
         |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|change| change.lab == lab).count();
-    let small = select_changes(changes.clone(), "lab2c", usize::MAX);
+    let small_selection = select_changes(changes.clone(), "lab2c", usize::MAX);
     let expected = (40, 110, 0);
-    assert_eq!((count_in(&small, "lab2c"), count_in(&small, "lab2b"), count_in(&small, "lab3a")), expected);
+    assert_eq!(
+        (
+            count_in(&small_selection, "lab2c"),
+            count_in(&small_selection, "lab2b"),
+            count_in(&small_selection, "lab3a")
+        ),
+        expected
+    );
     // A large part has enough changes of its own. A short quiz needs only some of its functions, each with all of its
     // changes.
     assert_eq!(select_changes(changes.clone(), "lab2b", usize::MAX).len(), 300);
-    let limited = select_changes(changes, "lab2b", 45);
-    assert_eq!(limited.len(), 50);
+    let limited_selection = select_changes(changes, "lab2b", 45);
+    assert_eq!(limited_selection.len(), 50);
     assert!(
-        limited
+        limited_selection
             .chunks(10)
             .all(|changes| changes.iter().all(|change| change.mutant.body == changes[0].mutant.body))
     );

@@ -41,7 +41,7 @@ pub(crate) fn shard(run: &Run, failure: &Failure) -> Option<Shard> {
 pub(crate) fn story(run: &Run, failure: &Failure, width: usize) -> Option<String> {
     let shard = shard(run, failure)?;
     let witnesses = failure.witnesses()?;
-    let printed = prints(&run.records).rev().take(MAX_PRINTS);
+    let printed = print_positions(&run.records).rev().take(MAX_PRINTS);
     let printed: Vec<Stamp> = printed.map(|index| run.records[index].at).collect();
     let mut story = Story::new(shard, witnesses).including(printed);
     run.records.iter().for_each(|record| story.push(record));
@@ -63,7 +63,7 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
         }
         Focus::LastEvents(node) => (last_events(&run.records, *node), Cow::Borrowed(&[][..])),
     };
-    selected.extend(prints(&run.records).rev().take(MAX_PRINTS));
+    selected.extend(print_positions(&run.records).rev().take(MAX_PRINTS));
     let mut text = draw(run, &selected, &witnesses, width);
     // If the table is too long, drop the earliest rows that are not witnesses.
     let is_witness = |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
@@ -78,8 +78,8 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
 
 /// Returns the witnesses, the sends that caused them, and the rows before them on the same nodes.
 fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
-    let annotated = witnesses.iter().filter(|witness| !witness.note.is_empty());
-    let witness_indexes = positions(records, annotated.map(|witness| witness.at));
+    let annotated_witnesses = witnesses.iter().filter(|witness| !witness.note.is_empty());
+    let witness_indexes = positions(records, annotated_witnesses.map(|witness| witness.at));
     if witness_indexes.is_empty() {
         return last_events(records, None);
     }
@@ -128,7 +128,7 @@ fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usi
     let witness_indexes = positions(records, witnesses.iter().map(|witness| witness.at));
     let nodes: BTreeSet<Node> = witness_indexes.keys().map(|at| at.node).collect();
     let since_ns = run.virtual_ns.saturating_sub(MAX_AGE_NS);
-    let recent = (0..records.len()).rev().take_while(|index| records[*index].t_ns >= since_ns);
+    let recent_indexes = (0..records.len()).rev().take_while(|index| records[*index].t_ns >= since_ns);
     // In runs with clients, their requests matter more than the log.
     let has_clients = records.iter().any(|record| matches!(record.event, Event::Invoke { .. }));
     let mut columns: BTreeSet<Node> = BTreeSet::new();
@@ -145,7 +145,7 @@ fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usi
         columns.contains(&node) || has_room && columns.insert(node)
     };
     let mut selected: BTreeSet<usize> =
-        recent.filter(|index| try_add_column(index)).take(LAST_CHANGES).collect();
+        recent_indexes.filter(|index| try_add_column(index)).take(LAST_CHANGES).collect();
     if selected.is_empty() {
         return None;
     }
@@ -212,7 +212,7 @@ fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
 }
 
 /// Returns the positions of the lines that the code printed.
-pub(crate) fn prints(records: &[Record]) -> impl DoubleEndedIterator<Item = usize> {
+pub(crate) fn print_positions(records: &[Record]) -> impl DoubleEndedIterator<Item = usize> {
     (0..records.len()).filter(|index| matches!(records[*index].event, Event::Printed { .. }))
 }
 

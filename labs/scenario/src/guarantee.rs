@@ -20,7 +20,7 @@ pub(crate) fn line() -> &'static GuaranteeLine {
 }
 
 /// Describes the missing protection. Returns `None` if the protection is complete.
-pub(crate) fn missing() -> Option<&'static str> {
+pub(crate) fn missing_protection() -> Option<&'static str> {
     Some(line()).filter(|line| !line.protected).map(|line| line.sentence.as_str())
 }
 

@@ -142,7 +142,7 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
             format!("Your Raft core requested an invalid action: {problem} ({node} at {time})."),
         )],
         None => {
-            let (when_and_where, on_server) = match culprit {
+            let (context, on_server) = match culprit {
                 Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
                 None => (format!("at {time}"), String::new()),
             };
@@ -150,7 +150,7 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
                 "The step that panicked recorded no events. These are the last events{on_server} before that step."
             );
             vec![
-                ("panicked", format!("{when_and_where}: {message}")),
+                ("panicked", format!("{context}: {message}")),
                 ("location", location.to_owned()),
                 ("before", before),
             ]
@@ -231,9 +231,9 @@ fn not_exercised(id: &str, run: &Run) -> String {
         events.iter().filter(|event| !seen.contains(event)).map(|event| format!("{event:?}")).collect();
     let detail = match missing_events.as_slice() {
         [] => {
-            let custom =
+            let custom_rule =
                 run.verdicts.iter().find(|(rule, _)| rule.id == id && tracecheck::rule(id).is_none());
-            custom.map_or_else(String::new, |(rule, _)| format!(" {}", rule.explanation))
+            custom_rule.map_or_else(String::new, |(rule, _)| format!(" {}", rule.explanation))
         }
         [event] => format!(" The run contains no {event} event."),
         events => format!(" The run contains none of these events: {}.", events.join(", ")),

@@ -109,8 +109,8 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
     };
     if let Some(failure) = judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure)) {
         // Stuck code would get stuck again, and every stuck run costs a thread.
-        let stuck = failure.kind == CauseKind::Stuck;
-        let difference = if stuck { None } else { rerun::find_difference(scenario, seed, &run) };
+        let is_stuck = failure.kind == CauseKind::Stuck;
+        let difference = if is_stuck { None } else { rerun::find_difference(scenario, seed, &run) };
         return failed_run(scenario, seed, traces, run, &failure, difference);
     }
     if repeat == Repeat::All
@@ -131,11 +131,11 @@ fn other_seeds_exercise_rules(scenario: &Scenario, seed: u64, first_run: &Run) -
     if !scenario.seeded || !thread_plan::current().is_default() {
         return false;
     }
-    let mut missed: Vec<&str> =
+    let mut missed_rules: Vec<&str> =
         scenario.rules.iter().copied().filter(|id| !judge::is_exercised(first_run, id)).collect();
     (1..SEEDS).filter_map(|offset| run(scenario, seed.wrapping_add(offset)).ok()).any(|other| {
-        missed.retain(|id| !judge::is_exercised(&other, id));
-        missed.is_empty()
+        missed_rules.retain(|id| !judge::is_exercised(&other, id));
+        missed_rules.is_empty()
     })
 }
 
@@ -143,7 +143,7 @@ fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
     let report = report::render_no_run(scenario, seed, &error);
     let (kind, message) = match error {
         GuardError::KitPanic(message) => (CauseKind::Kit, message),
-        GuardError::Stuck(stuck) => (CauseKind::Stuck, stuck.message()),
+        GuardError::Stuck(is_stuck) => (CauseKind::Stuck, is_stuck.message()),
         GuardError::NoProgress(reason) => (CauseKind::NotJudged, reason),
         GuardError::NotStarted => (CauseKind::NotJudged, "The run was not started".to_owned()),
     };

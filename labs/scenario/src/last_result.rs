@@ -46,9 +46,9 @@ impl LastResult {
     pub fn save(&self, directory: &Path) -> io::Result<()> {
         let folder = directory.join(DIRECTORY);
         std::fs::create_dir_all(&folder)?;
-        let temporary = folder.join(format!("{}.{}.part", self.scenario, std::process::id()));
-        std::fs::write(&temporary, serde_json::to_string(self)?)?;
-        std::fs::rename(&temporary, folder.join(format!("{}.json", self.scenario)))
+        let temp_path = folder.join(format!("{}.{}.part", self.scenario, std::process::id()));
+        std::fs::write(&temp_path, serde_json::to_string(self)?)?;
+        std::fs::rename(&temp_path, folder.join(format!("{}.json", self.scenario)))
     }
 
     /// Loads all results from `directory`, keyed by scenario name. Unreadable files are skipped.

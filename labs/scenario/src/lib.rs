@@ -173,7 +173,7 @@ fn run_command_line(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, tools: 
     supervisor::supervise(|| {
         if let Some(PlatformLimits { missing, remedy }) = platform_limits(std::env::consts::OS) {
             eprintln!("note: {missing}\nhelp: {remedy}");
-        } else if let Some(message) = guarantee::missing() {
+        } else if let Some(message) = guarantee::missing_protection() {
             eprintln!("note: {message}");
         }
         trials::main(&arguments, scenarios, extra_tests)

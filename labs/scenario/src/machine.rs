@@ -118,21 +118,21 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
         let value = rest.next().with_context(|| format!("{option} needs a value"))?;
         let invalid = |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
         let number = || value.parse::<u64>().map_err(invalid);
-        let positive = || {
+        let parse_positive = || {
             number()
                 .and_then(|value| if value == 0 { bail!("{option} must be at least 1") } else { Ok(value) })
         };
         match option.as_str() {
             "--names" => options.names.extend(value.split(',').map(str::to_owned)),
-            "--seeds" => options.seeds = Seeds::UpTo(positive()?),
+            "--seeds" => options.seeds = Seeds::UpTo(parse_positive()?),
             "--seed" => options.seeds = Seeds::Only(number()?),
             "--seed-range" => options.seeds = parse_seed_range(value)?,
-            "--jobs" => options.jobs = usize::try_from(positive()?).unwrap_or(usize::MAX),
+            "--jobs" => options.jobs = usize::try_from(parse_positive()?).unwrap_or(usize::MAX),
             "--trace-dir" => options.traces = Traces::All(PathBuf::from(value)),
             "--plan" => options.plan = serde_json::from_str(value).context("invalid plan for --plan")?,
             "--cores" => process::use_cores(value)?,
             "--again" => options.replay_command = Some(value.clone()),
-            "--budget" => options.budget = positive()?,
+            "--budget" => options.budget = parse_positive()?,
             "--trace-file" => options.traces = Traces::File(PathBuf::from(value)),
             _ => bail!("unknown option {option}"),
         }
@@ -271,8 +271,8 @@ fn next_task<T: Copy>(next: &AtomicUsize, tasks: &[T]) -> Option<(usize, T)> {
 fn run_line(scenario: &Scenario, seed: u64, options: &Options) -> RunLine {
     // Used only to find slow scenarios. No verdict depends on it.
     let started = Instant::now();
-    let judged = run_and_judge(scenario, seed, options.seeds.repeat(scenario, seed), &options.traces);
+    let judged_run = run_and_judge(scenario, seed, options.seeds.repeat(scenario, seed), &options.traces);
     let elapsed = started.elapsed().as_micros();
     let wall_us = options.timings.then(|| u64::try_from(elapsed).unwrap_or(u64::MAX));
-    RunLine { wall_us, ..judged.into_line(scenario, seed, options.hashes) }
+    RunLine { wall_us, ..judged_run.into_line(scenario, seed, options.hashes) }
 }

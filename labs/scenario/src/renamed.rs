@@ -4,8 +4,8 @@
 /// that is no longer the beginning of the current one. Any other text is returned as it is.
 pub fn current_name(name: &str) -> &str {
     let mut pairs = include_str!("renamed.txt").lines().skip(1).filter_map(|line| line.split_once(' '));
-    let renamed = pairs.find(|(former, current)| {
-        *former == name || (former.starts_with(name) && !current.starts_with(name))
+    let renamed = pairs.find(|(former_name, current)| {
+        *former_name == name || (former_name.starts_with(name) && !current.starts_with(name))
     });
     renamed.map_or(name, |(_, current)| current)
 }

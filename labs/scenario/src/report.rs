@@ -58,7 +58,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         out.push_str(&format!("\n{}\n", textwrap::indent(events.trim_end_matches('\n'), INDENT)));
     }
     out.push('\n');
-    let prints = event_table::prints(&run.records).count();
+    let prints = event_table::print_positions(&run.records).count();
     if prints > event_table::MAX_PRINTS {
         let text = format!(
             "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
@@ -86,7 +86,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
 
 /// Appends the likely causes of a run that is not reproducible.
 fn append_causes(out: &mut String) {
-    append_row(out, "why", guarantee::missing().unwrap_or(rerun::NONDETERMINISM_CAUSES));
+    append_row(out, "why", guarantee::missing_protection().unwrap_or(rerun::NONDETERMINISM_CAUSES));
     let replacements = hash_order::replacements();
     if !replacements.is_empty() {
         append_row(out, "fix", hash_order::ADVICE);

@@ -17,7 +17,7 @@ pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is 
 
 /// Reruns the scenario. Returns a description of the first difference between the traces, if any.
 pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
-    let unfinished = |message| format!("The second run with this seed did not finish: {message}");
+    let describe_unfinished = |message| format!("The second run with this seed did not finish: {message}");
     output::set_repeating(true);
     let second = run(scenario, seed);
     output::set_repeating(false);
@@ -26,8 +26,8 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
         Err(GuardError::KitPanic(panic)) => {
             return Some(format!("The kit panicked in the second run with this seed: {panic}."));
         }
-        Err(GuardError::Stuck(stuck)) => return Some(unfinished(stuck.message())),
-        Err(GuardError::NoProgress(reason)) => return Some(unfinished(format!("{reason}."))),
+        Err(GuardError::Stuck(stuck)) => return Some(describe_unfinished(stuck.message())),
+        Err(GuardError::NoProgress(reason)) => return Some(describe_unfinished(format!("{reason}."))),
         Err(GuardError::NotStarted) => {
             return Some("There was not enough memory for a second run with this seed.".to_owned());
         }
@@ -58,21 +58,21 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
 /// Returns the records as if the code had printed nothing. Printed text can differ harmlessly between runs, for example
 /// if it contains an address.
 fn without_prints(records: &[Record]) -> Vec<Record> {
-    let mut omitted = 0;
+    let mut omitted_count = 0;
     let mut filtered = Vec::with_capacity(records.len());
     for record in records {
         let mut record = record.clone();
         match &mut record.event {
             Event::Printed { .. } => {
-                omitted += 1;
+                omitted_count += 1;
                 continue;
             }
-            Event::RunEnd { records, .. } => *records -= omitted,
+            Event::RunEnd { records, .. } => *records -= omitted_count,
             _ => {}
         }
         // The network's recorder includes the printed lines in its numbering.
         if record.at.node == Node::Net {
-            record.at.seq -= omitted;
+            record.at.seq -= omitted_count;
         }
         filtered.push(record);
     }

@@ -44,7 +44,7 @@ pub struct Run {
     /// Total size of those calls in bytes, excluding stamps.
     pub bytes: u64,
     /// The faults, the losses and the active clients.
-    pub trouble: FaultLog,
+    pub fault_log: FaultLog,
 }
 
 /// How a run ended.
@@ -122,7 +122,7 @@ impl Run {
         let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
         let virtual_ns = records.last().map_or(0, |record| record.t_ns);
         let verdicts = judge.finish(end);
-        let trouble = FaultLog::default();
-        Run { header, records, ending, verdicts, virtual_ns, rpcs: 0, bytes: 0, trouble }
+        let fault_log = FaultLog::default();
+        Run { header, records, ending, verdicts, virtual_ns, rpcs: 0, bytes: 0, fault_log }
     }
 }

@@ -61,8 +61,8 @@ pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -
     let options =
         GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
     let name = name.to_owned();
-    let stuck = |_| bail!("the code got stuck, so the run cannot be converted into a script");
-    let script = guard::guard(options, move || to_script(&name, seed), stuck).map_err(no_run_error)??;
+    let on_stuck = |_| bail!("the code got stuck, so the run cannot be converted into a script");
+    let script = guard::guard(options, move || to_script(&name, seed), on_stuck).map_err(no_run_error)??;
     print(&Line::Retold { script })
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
     let directory = directory.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
     let exploration = match search(explore, bounds.clone(), digest.is_some())? {
         Ok(exploration) => exploration,
-        Err((reached, stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &stuck))),
+        Err((reached, on_stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &on_stuck))),
     };
     // Counterexamples for different bounds go in different files.
     let numbers = || exploration.bounds.replace('=', "").replace(' ', "-");
@@ -138,14 +138,15 @@ fn search(
     let options = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
     // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
-        Ending::Stuck(stuck) => Ok(Err(stuck)),
+        Ending::Stuck(on_stuck) => Ok(Err(on_stuck)),
         _ => bail!("the counterexample script did not finish"),
     };
     // The stuck thread may hold this lock.
-    let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
+    let with_progress =
+        |on_stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), on_stuck);
     match guard::guard(options, run_search, from_saved) {
         Ok(exploration) => Ok(exploration?.map_err(with_progress)),
-        Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
+        Err(GuardError::Stuck(on_stuck)) => Ok(Err(with_progress(on_stuck))),
         Err(error) => Err(no_run_error(error)),
     }
 }
@@ -155,7 +156,7 @@ fn no_run_error(error: GuardError) -> anyhow::Error {
         GuardError::KitPanic(message) => {
             anyhow!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
         }
-        GuardError::Stuck(stuck) => anyhow!(stuck.message()),
+        GuardError::Stuck(on_stuck) => anyhow!(on_stuck.message()),
         GuardError::NoProgress(reason) => anyhow!("{reason}. If the machine was busy, try again"),
         GuardError::NotStarted => anyhow!(
             "the run was not started because stuck code from earlier runs is still holding too much memory"
@@ -164,8 +165,8 @@ fn no_run_error(error: GuardError) -> anyhow::Error {
 }
 
 /// Returns the result of an exploration in which the code under test got stuck.
-fn stuck_line(bounds: &str, reached: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
-    let message = format!("{} {}", stuck.message(), stuck.remedy());
+fn stuck_line(bounds: &str, reached: ExplorationProgress, on_stuck: &StuckThread) -> ExploredLine {
+    let message = format!("{} {}", on_stuck.message(), on_stuck.remedy());
     ExploredLine {
         name: bounds.to_owned(),
         bounds: bounds.to_owned(),

@@ -45,10 +45,10 @@ pub(crate) fn display(path: &Path) -> String {
         .ancestors()
         .find(|path| path.file_name().is_some_and(|name| name == "target"))
         .and_then(Path::parent);
-    let short = workspace
+    let relative_path = workspace
         .filter(|root| root.join("Cargo.toml").is_file())
         .and_then(|root| path.strip_prefix(root).ok());
-    short.unwrap_or(path).display().to_string()
+    relative_path.unwrap_or(path).display().to_string()
 }
 
 /// Writes the run's trace as JSON lines, through the same layer as real servers. Creates the directory if necessary.

@@ -39,7 +39,7 @@ impl Seeds {
     }
 
     /// Returns whether passing with these seeds is enough for the scenario to count as passed.
-    fn are_enough(self, scenario: &Scenario) -> bool {
+    fn are_sufficient(self, scenario: &Scenario) -> bool {
         !scenario.seeded || matches!(self, Seeds::UpTo(count) if count >= SEEDS)
     }
 
@@ -106,14 +106,14 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<()> {
     let traces = Traces::Failing(trace_file::directory());
     for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);
-        let judged = supervisor::track_test(scenario.name, Some(seed), run);
-        write_hash(scenario, seed, &judged)?;
-        if judged.verdict != RunVerdict::Pass {
+        let judged_run = supervisor::track_test(scenario.name, Some(seed), run);
+        write_hash(scenario, seed, &judged_run)?;
+        if judged_run.verdict != RunVerdict::Pass {
             save_result(scenario, Some(seed));
-            bail!(judged.report);
+            bail!(judged_run.report);
         }
     }
-    if seeds.are_enough(scenario) {
+    if seeds.are_sufficient(scenario) {
         save_result(scenario, None);
     }
     Ok(())
@@ -129,11 +129,11 @@ fn save_result(scenario: &Scenario, failed: Option<u64>) {
 
 /// Appends the scenario, the seed, the number of events and the trace hash to the file named by `RAFTLAB_HASHES`, if
 /// set, so that runs can be compared across processes.
-fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> anyhow::Result<()> {
+fn write_hash(scenario: &Scenario, seed: u64, judged_run: &JudgedRun) -> anyhow::Result<()> {
     let Some(path) = std::env::var_os("RAFTLAB_HASHES").filter(|path| !path.is_empty()) else {
         return Ok(());
     };
-    let Some(run) = &judged.run else { return Ok(()) };
+    let Some(run) = &judged_run.run else { return Ok(()) };
     let hash = trace_file::hash(run);
     let line = format!("{} {seed} {} {hash:032x}\n", scenario.name, run.records.len());
     let file = OpenOptions::new().create(true).append(true).open(&path);

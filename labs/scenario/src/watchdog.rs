@@ -59,7 +59,7 @@ pub(crate) struct WatchedRun {
 struct ActiveRun {
     number: u64,
     subject: WatchedRun,
-    started: Instant,
+    started_at: Instant,
     /// When the next report about the run is due, relative to its start.
     next_report: Duration,
     /// The turn count, real time and CPU time when the run last made progress.
@@ -67,8 +67,8 @@ struct ActiveRun {
 }
 
 struct Table {
-    running: Vec<ActiveRun>,
-    next: u64,
+    active_runs: Vec<ActiveRun>,
+    next_number: u64,
     report_delay: Duration,
     turn: Duration,
     max_idle_time: Duration,
@@ -76,8 +76,8 @@ struct Table {
 }
 
 static TABLE: Mutex<Table> = Mutex::new(Table {
-    running: Vec::new(),
-    next: 0,
+    active_runs: Vec::new(),
+    next_number: 0,
     report_delay: REPORT_DELAY,
     turn: MAX_TURN_CPU,
     max_idle_time: MAX_IDLE_TIME,
@@ -90,7 +90,7 @@ pub(crate) struct WatchGuard(u64);
 
 impl Drop for WatchGuard {
     fn drop(&mut self) {
-        with_table(|table| table.running.retain(|run| run.number != self.0));
+        with_table(|table| table.active_runs.retain(|run| run.number != self.0));
     }
 }
 
@@ -160,18 +160,18 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
                 std::thread::sleep(CHECK_INTERVAL);
                 supervisor::exit_with_parent();
                 with_table(|table| {
-                    table.running.iter_mut().for_each(|run| run.check(table.turn, table.max_idle_time))
+                    table.active_runs.iter_mut().for_each(|run| run.check(table.turn, table.max_idle_time))
                 });
             }
         }));
     });
     with_table(|table| {
-        let number = table.next;
+        let number = table.next_number;
         let next_report = table.report_delay;
-        table.next += 1;
+        table.next_number += 1;
         let now = Instant::now();
         let progress = (0, now, Duration::ZERO);
-        table.running.push(ActiveRun { number, subject, started: now, next_report, progress });
+        table.active_runs.push(ActiveRun { number, subject, started_at: now, next_report, progress });
         WatchGuard(number)
     })
 }
@@ -179,7 +179,7 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
 impl ActiveRun {
     fn check(&mut self, turn: Duration, max_idle_time: Duration) {
         let WatchedRun { name, seed, full_limits, turns, monitor, give_up } = &self.subject;
-        let elapsed = self.started.elapsed();
+        let elapsed = self.started_at.elapsed();
         if let Some(seed) = seed
             && elapsed >= self.next_report
         {

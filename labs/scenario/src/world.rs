@@ -92,7 +92,7 @@ fn judged_boxed(
     let ending = process_ending.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
     let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
     let counters = sim.counters();
-    let trouble = sim.fault_log();
+    let fault_log = sim.fault_log();
     let virtual_ns = sim.now().as_nanos() as u64;
     drop(sim);
     let judge =
@@ -105,7 +105,7 @@ fn judged_boxed(
         virtual_ns,
         rpcs: counters.rpcs,
         bytes: counters.bytes,
-        trouble,
+        fault_log,
     }
 }
 
@@ -128,7 +128,7 @@ fn salvage_run(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run>
         virtual_ns: sim.now().as_nanos() as u64,
         rpcs: counters.rpcs,
         bytes: counters.bytes,
-        trouble: sim.fault_log(),
+        fault_log: sim.fault_log(),
     })
 }
 

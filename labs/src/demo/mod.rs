@@ -71,9 +71,9 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
     let pause = if arguments.no_wait || !io::stdout().is_terminal() {
         Pause::Never
     } else if let Some(millis) = arguments.auto {
-        Pause::For(Duration::from_millis(millis))
+        Pause::Timed(Duration::from_millis(millis))
     } else if io::stdin().is_terminal() {
-        Pause::Key
+        Pause::UntilKeyPress
     } else {
         Pause::Never
     };
@@ -87,20 +87,29 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 ///
 /// Returns an error if a file cannot be parsed or the traces do not match the script, which is a bug in the kit.
 pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
-    let corrupt = |error: anyhow::Error| {
+    let corrupt_demo_error = |error: anyhow::Error| {
         anyhow!("the demo {} is corrupt: {error:#}. This is a bug in the kit", files.name)
     };
-    let story = Story::parse(files.script).map_err(corrupt)?;
-    let read = |trace, ignored_rule| Recording::read(trace, &story, ignored_rule).map_err(corrupt);
+    let story = Story::parse(files.script).map_err(corrupt_demo_error)?;
+    let read = |trace, ignored_rule| Recording::read(trace, &story, ignored_rule).map_err(corrupt_demo_error);
     let faulty = read(files.faulty, story.ignored_rule.as_deref())?;
     let correct = read(files.correct, None)?;
-    let broken = faulty.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
-    let broken =
-        broken.ok_or_else(|| corrupt(anyhow!("the faulty implementation does not break {}", story.rule)))?;
+    let broken = faulty.broken_rule.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
+    let broken = broken.ok_or_else(|| {
+        corrupt_demo_error(anyhow!("the faulty implementation does not break {}", story.rule))
+    })?;
     if !text::passed(&correct) {
-        return Err(corrupt(anyhow!("the correct implementation breaks a rule")));
+        return Err(corrupt_demo_error(anyhow!("the correct implementation breaks a rule")));
     }
-    Ok(Demo { name: files.name, story: &story, faulty: &faulty, broken, correct: &correct, color }.pages())
+    Ok(Demo {
+        name: files.name,
+        story: &story,
+        faulty: &faulty,
+        broken_rule: broken,
+        correct: &correct,
+        color,
+    }
+    .pages())
 }
 
 /// Prints the list of demos.
@@ -118,8 +127,8 @@ fn list() -> Result<ExitCode, CliError> {
 #[derive(Clone, Copy)]
 enum Pause {
     Never,
-    For(Duration),
-    Key,
+    Timed(Duration),
+    UntilKeyPress,
 }
 
 fn show(pages: &[String], pause: Pause) -> io::Result<()> {
@@ -143,8 +152,8 @@ fn show(pages: &[String], pause: Pause) -> io::Result<()> {
 fn wait(pause: Pause) -> io::Result<bool> {
     match pause {
         Pause::Never => {}
-        Pause::For(time) => std::thread::sleep(time),
-        Pause::Key => {
+        Pause::Timed(time) => std::thread::sleep(time),
+        Pause::UntilKeyPress => {
             print!("\n[Enter: next page, q: quit] ");
             io::stdout().flush()?;
             let mut input = String::new();

@@ -20,7 +20,7 @@ pub struct Recording {
     /// The records before the first line, followed by the records of each line.
     pub lines: Vec<Vec<Record>>,
     /// The first broken rule, if any.
-    pub broken: Option<BrokenRule>,
+    pub broken_rule: Option<BrokenRule>,
     /// The verdict on every rule.
     pub verdicts: Verdicts,
 }
@@ -51,28 +51,28 @@ impl Recording {
         let end = records.pop_if(|record| is_end(record));
         let mut lines = group_by_line(records, story)?;
         let mut judge = ignored_rule.into_iter().fold(Judge::new(&header), Judge::without);
-        let mut broken = None;
+        let mut broken_rule = None;
         'all: for (line_index, line) in lines.iter_mut().enumerate() {
             for index in 0..line.len() {
                 if let Some(violation) = judge.observe(&line[index]) {
                     // Records after the violation are not shown.
                     line.truncate(index + 1);
-                    broken = Some(BrokenRule { line: line_index, violation });
+                    broken_rule = Some(BrokenRule { line: line_index, violation });
                     break 'all;
                 }
             }
         }
-        match (&broken, end) {
-            (Some(broken), _) => lines.truncate(broken.line + 1),
+        match (&broken_rule, end) {
+            (Some(broken_rule), _) => lines.truncate(broken_rule.line + 1),
             (None, Some(end)) => {
                 if let Some(violation) = judge.observe(&end) {
-                    broken = Some(BrokenRule { line: lines.len() - 1, violation });
+                    broken_rule = Some(BrokenRule { line: lines.len() - 1, violation });
                 }
             }
             (None, None) => {}
         }
-        let end = if broken.is_some() { End::Stopped } else { judge.end() };
-        Ok(Recording { header, lines, broken, verdicts: judge.finish(end) })
+        let end = if broken_rule.is_some() { End::Stopped } else { judge.end() };
+        Ok(Recording { header, lines, broken_rule, verdicts: judge.finish(end) })
     }
 
     /// Returns the number of records.

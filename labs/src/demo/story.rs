@@ -28,9 +28,9 @@ pub struct Story {
     /// A rule that the faulty implementation breaks earlier, but that this demo is not about. It is not checked.
     pub ignored_rule: Option<String>,
     /// The consequences of the bug.
-    pub harm: String,
+    pub consequences: String,
     /// The relevant section of the paper.
-    pub paper: String,
+    pub paper_section: String,
     /// The lab test that covers this bug.
     pub lab: String,
     /// The scenes, in order. The first may have no steps.
@@ -118,8 +118,8 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
         bug_source: mode
             .map_or_else(|| field("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
         ignored_rule,
-        harm: field("harm")?,
-        paper: field("paper")?,
+        consequences: field("harm")?,
+        paper_section: field("paper")?,
         lab: field("lab")?,
         scenes: Vec::new(),
     })

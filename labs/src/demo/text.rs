@@ -26,7 +26,7 @@ pub struct Demo<'a> {
     /// The run of the faulty implementation, up to the violation.
     pub faulty: &'a Recording,
     /// The broken rule and the line at which it was broken.
-    pub broken: &'a BrokenRule,
+    pub broken_rule: &'a BrokenRule,
     /// The complete run of the correct implementation.
     pub correct: &'a Recording,
     /// Whether to use colours.
@@ -48,10 +48,10 @@ impl Demo<'_> {
         let mut out =
             format!("{}\n{}\n\n", self.bold(&self.story.title), "=".repeat(self.story.title.chars().count()));
         out.push_str("A faulty implementation and a correct one play the same script.\n\n");
-        out.push_str(&labelled("bug", &self.story.bug));
+        out.push_str(&labeled_paragraph("bug", &self.story.bug));
         let rule = tracecheck::rule(&self.story.rule);
         let rule = rule.map_or(String::new(), |rule| format!("{}: {}", rule.id, rule.sentence));
-        out.push_str(&labelled("rule", &rule));
+        out.push_str(&labeled_paragraph("rule", &rule));
         out.push_str(&format!("\n{}\n", paragraph(&self.notation(), "", "")));
         out
     }
@@ -81,8 +81,8 @@ impl Demo<'_> {
     fn add_faulty_run(&self, pages: &mut Vec<String>) {
         let mut run = Run::start(self, self.faulty, "faulty");
         for (number, lines, scene) in scenes(self.story) {
-            let lines = lines.start..lines.end.min(self.broken.line + 1);
-            if lines.start > self.broken.line {
+            let lines = lines.start..lines.end.min(self.broken_rule.line + 1);
+            if lines.start > self.broken_rule.line {
                 break;
             }
             pages.push(run.scene(number, lines, scene));
@@ -91,13 +91,13 @@ impl Demo<'_> {
 
     /// Renders the broken rule, the records that prove the violation, and its consequences.
     fn violation(&self) -> String {
-        let violation = &self.broken.violation;
+        let violation = &self.broken_rule.violation;
         let rule = format!(" rule {} is broken ", violation.rule.id);
         let mut out = format!("{}\n\n", self.alarm(&format!("{:=^WIDTH$}", rule)));
         let find = |at: Stamp| self.faulty.lines.iter().flatten().find(|record| record.at == at);
         let options = ColumnOptions { color: self.color, width: WIDTH, ..ColumnOptions::default() };
         out.push_str(&tracecheck::explain_violation_with(violation, find, &options));
-        out.push_str(&format!("\n{}\n", paragraph(&self.story.harm, "", "")));
+        out.push_str(&format!("\n{}\n", paragraph(&self.story.consequences, "", "")));
         out
     }
 
@@ -137,11 +137,11 @@ impl Demo<'_> {
             recording
                 .lines
                 .iter()
-                .take(self.broken.line + 1)
+                .take(self.broken_rule.line + 1)
                 .flatten()
                 .for_each(|record| views.update(record));
-            let line = recording.lines.get(self.broken.line).map_or(&[][..], Vec::as_slice);
-            let text = self.story.lines().nth(self.broken.line.saturating_sub(1));
+            let line = recording.lines.get(self.broken_rule.line).map_or(&[][..], Vec::as_slice);
+            let text = self.story.lines().nth(self.broken_rule.line.saturating_sub(1));
             let server_records =
                 records_to_show(text.map_or("", Line::verb), line).filter(|record| record.at.node == server);
             let actions: Vec<String> = server_records.map(tracecheck::phrase).collect();
@@ -163,11 +163,11 @@ impl Demo<'_> {
 
     /// Returns the server whose record broke the rule.
     fn culprit(&self) -> Option<Node> {
-        Some(self.faulty.lines.get(self.broken.line)?.last()?.at.node)
+        Some(self.faulty.lines.get(self.broken_rule.line)?.last()?.at.node)
     }
 
     fn summary(&self) -> String {
-        let Demo { story, faulty, broken, correct, .. } = self;
+        let Demo { story, faulty, broken_rule: broken, correct, .. } = self;
         let mut out = format!("{}\n\n", self.heading("summary"));
         let id = &story.rule;
         let faulty_summary = format!(
@@ -176,7 +176,7 @@ impl Demo<'_> {
             broken.line,
             faulty.event_count()
         );
-        out.push_str(&labelled("faulty", &faulty_summary));
+        out.push_str(&labeled_paragraph("faulty", &faulty_summary));
         let obligation_count: u64 =
             correct.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).sum();
         let rules = correct.verdicts.iter().filter(|(_, verdict)| obligations(verdict).is_some()).count();
@@ -190,12 +190,15 @@ impl Demo<'_> {
              events",
             correct.event_count()
         );
-        out.push_str(&labelled("correct", &correct_summary));
+        out.push_str(&labeled_paragraph("correct", &correct_summary));
         out.push('\n');
-        out.push_str(&labelled("paper", &story.paper));
-        out.push_str(&labelled("rule", &format!("cargo tracecheck explain {id}")));
-        out.push_str(&labelled("test", &format!("cargo labs run {}", story.lab)));
-        out.push_str(&labelled("your code", &format!("cargo labs play labs/demos/{}.script", self.name)));
+        out.push_str(&labeled_paragraph("paper", &story.paper_section));
+        out.push_str(&labeled_paragraph("rule", &format!("cargo tracecheck explain {id}")));
+        out.push_str(&labeled_paragraph("test", &format!("cargo labs run {}", story.lab)));
+        out.push_str(&labeled_paragraph(
+            "your code",
+            &format!("cargo labs play labs/demos/{}.script", self.name),
+        ));
         out
     }
 
@@ -222,7 +225,7 @@ fn obligations(verdict: &Verdict) -> Option<u64> {
 
 /// Returns whether the run satisfied every rule.
 pub(super) fn passed(recording: &Recording) -> bool {
-    recording.broken.is_none() && recording.verdicts.overall() == Overall::Pass
+    recording.broken_rule.is_none() && recording.verdicts.overall() == Overall::Pass
 }
 
 /// Returns each scene with its number, counted from 1, and the indexes of its lines. Index 0 is the start of the run.
@@ -279,7 +282,7 @@ impl<'a> Run<'a> {
             let records = self.recording.lines.get(index).map_or(&[][..], Vec::as_slice);
             out.push_str(&format!("{index:>2}  {}\n", demo.bold(&line.text)));
             self.line(line, records, &table, &mut out);
-            if self.name == "correct" && index == demo.broken.line {
+            if self.name == "correct" && index == demo.broken_rule.line {
                 out.push_str(&demo.comparison());
                 out.push_str(if index + 1 < end { "\n" } else { "" });
             }
@@ -321,11 +324,11 @@ fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item 
         Event::LogWrite { from, .. } => *from > 0,
         _ => false,
     };
-    visible(records).filter(move |record| !is_compound || is_outcome(&record.event))
+    visible_records(records).filter(move |record| !is_compound || is_outcome(&record.event))
 }
 
 /// Filters out the test's own records, and sends that another record already describes.
-fn visible(records: &[Record]) -> impl Iterator<Item = &Record> {
+fn visible_records(records: &[Record]) -> impl Iterator<Item = &Record> {
     let is_described = |send: &Record| {
         let Event::Send { kind, to, .. } = send.event else { return false };
         records.iter().filter(|record| record.at.node == send.at.node).any(|record| match &record.event {
@@ -352,6 +355,6 @@ fn strip_time_column(rows: &str) -> String {
 }
 
 /// Renders a paragraph with a label.
-fn labelled(label: &str, text: &str) -> String {
+fn labeled_paragraph(label: &str, text: &str) -> String {
     format!("{}\n", paragraph(text, &format!("  {label:<12}"), &" ".repeat(14)))
 }

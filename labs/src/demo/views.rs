@@ -21,7 +21,7 @@ struct ServerView {
 pub struct ClusterView {
     servers: BTreeMap<Server, ServerView>,
     scripted: Vec<Server>,
-    durable: bool,
+    is_durable: bool,
 }
 
 impl ClusterView {
@@ -30,7 +30,7 @@ impl ClusterView {
         ClusterView {
             servers: header.servers.iter().map(|server| (*server, ServerView::default())).collect(),
             scripted: header.scripted.clone(),
-            durable: header.durability == Durability::Real,
+            is_durable: header.durability == Durability::Real,
         }
     }
 
@@ -60,8 +60,9 @@ impl ClusterView {
                 view.log.extend(terms(entries));
             }
             Event::LogCompact { upto } if *upto > view.base => {
-                let compacted = usize::try_from(upto - view.base).unwrap_or(usize::MAX).min(view.log.len());
-                view.log.drain(..compacted);
+                let compacted_count =
+                    usize::try_from(upto - view.base).unwrap_or(usize::MAX).min(view.log.len());
+                view.log.drain(..compacted_count);
                 view.base = *upto;
             }
             Event::Durable { term, voted_for, .. } => view.disk = (*term, *voted_for),
@@ -74,7 +75,7 @@ impl ClusterView {
         let show_logs = self.servers.values().any(|view| view.base > 0 || !view.log.is_empty());
         let line = |(server, view): (&Server, &ServerView)| {
             let mut line = format!("{:<4}{}", server.to_string(), self.describe(*server, view, show_logs));
-            if self.durable && !self.scripted.contains(server) {
+            if self.is_durable && !self.scripted.contains(server) {
                 let (term, vote) = view.disk;
                 line = format!("{line:<58}  disk t{term} vote {}", name(vote));
             }
@@ -88,7 +89,7 @@ impl ClusterView {
         self.servers.get(&server).map_or(String::new(), |view| {
             let words = self.describe(server, view, view.base > 0 || !view.log.is_empty());
             let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
-            if self.durable && !self.scripted.contains(&server) {
+            if self.is_durable && !self.scripted.contains(&server) {
                 let (term, vote) = view.disk;
                 return format!("{words}, and its disk holds t{term} vote {}", name(vote));
             }

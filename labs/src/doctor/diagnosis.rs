@@ -65,11 +65,14 @@ fn check_rust(facts: &Facts) -> Line {
             return Line::fail("rust", message, format!("run `rustup update`; without rustup, {remedy}."));
         }
     }
-    let short = |version: &Option<String>| {
+    let short_version = |version: &Option<String>| {
         let words: Vec<&str> = version.as_deref().unwrap_or_default().split_whitespace().take(2).collect();
         words.join(" ")
     };
-    Line::ok("rust", format!("{} and {}{requirement}.", short(&facts.rustc), short(&facts.cargo)))
+    Line::ok(
+        "rust",
+        format!("{} and {}{requirement}.", short_version(&facts.rustc), short_version(&facts.cargo)),
+    )
 }
 
 fn check_location(location: &Location) -> Line {
@@ -226,14 +229,14 @@ fn check_guarantee(guarantee: &Guarantee) -> Line {
     if line.protected {
         return Line::ok("guarantee", line.sentence.clone());
     }
-    let guarded = [
+    let protections = [
         ("the clock", line.clock),
         ("randomness", line.randomness),
         ("the iteration order of hash maps", line.hash_order),
         ("threads", line.threads),
     ];
     let unprotected: Vec<&str> =
-        guarded.iter().filter(|(_, guarded)| !guarded).map(|(name, _)| *name).collect();
+        protections.iter().filter(|(_, protections)| !protections).map(|(name, _)| *name).collect();
     let remedy = match &unprotected[..] {
         [] => "if a run is not reproducible, the cause lies outside the simulation.".to_owned(),
         unprotected => format!("do not use these in your code on this machine: {}.", unprotected.join(", ")),

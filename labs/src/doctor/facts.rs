@@ -184,7 +184,8 @@ fn memory() -> Option<Memory> {
 }
 
 fn guarantee(workspace: &Workspace, target: &Path, build: bool) -> Guarantee {
-    let programs = if build { workspace.build(&[]).ok() } else { Some(built::newest(workspace, target)) };
+    let programs =
+        if build { workspace.build(&[]).ok() } else { Some(built::newest_binaries(workspace, target)) };
     match programs.as_deref() {
         None => Guarantee::BuildFailed,
         Some([]) => Guarantee::NotBuilt,

@@ -33,7 +33,7 @@ pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
     let mut traits = Traits::default();
     scan_tokens(tokens, findings, &mut traits);
     for (name, span) in &traits.with_assoc_type {
-        if traits.blanket.contains(name) {
+        if traits.blanket_traits.contains(name) {
             let problem = format!(
                 "`dyn {name}` sets an associated type of a blanket-implemented trait, which allows conversion \
                  between arbitrary types"
@@ -46,7 +46,7 @@ pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
 #[derive(Default)]
 struct Traits {
     /// The traits in `impl<T> Name for T`.
-    blanket: BTreeSet<String>,
+    blanket_traits: BTreeSet<String>,
     /// The traits in `dyn Name<…, Output = …>`, with their locations.
     with_assoc_type: Vec<(String, Span)>,
 }
@@ -114,7 +114,7 @@ fn check_keyword(
                 traits.with_assoc_type.push((unraw(name), span));
             }
         }
-        "impl" if is_punct(rest.first(), '<') => traits.blanket.extend(blanket_impl_trait(rest)),
+        "impl" if is_punct(rest.first(), '<') => traits.blanket_traits.extend(blanket_impl_trait(rest)),
         _ => {}
     }
 }

@@ -4,7 +4,7 @@
 pub(super) struct Entry {
     pub(super) paths: &'static [&'static str],
     pub(super) problem: &'static str,
-    pub(super) instead: &'static str,
+    pub(super) advice: &'static str,
 }
 
 const LEAVE_TO_KIT: &str = "leave it to the kit";
@@ -15,7 +15,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
     Entry {
         paths: &["std::fs", "std::os", "tokio::fs", "labrpc::real"],
         problem: "accesses files, which outlive crashes and runs",
-        instead: "to make data durable, use Raft's `Effect::Write` or the server's disk",
+        advice: "to make data durable, use Raft's `Effect::Write` or the server's disk",
     },
     Entry {
         paths: &[
@@ -27,37 +27,37 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "include_bytes!",
         ],
         problem: "includes another file, which is not submitted",
-        instead: "move its contents into this file",
+        advice: "move its contents into this file",
     },
     Entry {
         paths: &["std::net", "tokio::net", "labrpc::tcp", "tarpc::serde_transport"],
         problem: "opens connections outside the simulated network",
-        instead: "use the kit's RPCs to reach other servers",
+        advice: "use the kit's RPCs to reach other servers",
     },
     Entry {
         paths: &["std::process", "tokio::process", "tokio::signal"],
         problem: "starts or ends programs, and could terminate the test program itself",
-        instead: "return an error, or panic: panics are reported per server",
+        advice: "return an error, or panic: panics are reported per server",
     },
     Entry {
         paths: &["std::thread", "tokio::runtime", "tokio::task::spawn_blocking"],
         problem: "starts or stops threads, but a server has only one",
-        instead: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs neither",
+        advice: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs neither",
     },
     Entry {
         paths: &["std::thread_local!", "thread_local!", "tokio::task_local!", "tokio::task::LocalKey"],
         problem: "creates state that all servers share",
-        instead: STORE_IN_SERVER,
+        advice: STORE_IN_SERVER,
     },
     Entry {
         paths: &["std::env", "std::env!", "std::option_env!", "env!", "option_env!"],
         problem: "reads the machine's environment, which differs on the grading machine",
-        instead: "pass the value as an argument",
+        advice: "pass the value as an argument",
     },
     Entry {
         paths: &["std::arch", "std::alloc::GlobalAlloc", "std::alloc::System"],
         problem: "depends on the processor or the memory allocator",
-        instead: "ordinary Rust is fast enough here",
+        advice: "ordinary Rust is fast enough here",
     },
     Entry {
         paths: &[
@@ -74,7 +74,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "tokio::io::stderr",
         ],
         problem: "prints output that the trace does not record",
-        instead: "call `println!` without a path, which uses the kit's version",
+        advice: "call `println!` without a path, which uses the kit's version",
     },
     Entry {
         paths: &[
@@ -85,7 +85,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "std::panic::update_hook",
         ],
         problem: "hides panics from the tests",
-        instead: "return an error if an operation can fail",
+        advice: "return an error if an operation can fail",
     },
     Entry {
         paths: &[
@@ -103,12 +103,12 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "tracing::Subscriber",
         ],
         problem: "writes or diverts the trace used to judge the run",
-        instead: LEAVE_TO_KIT,
+        advice: LEAVE_TO_KIT,
     },
     Entry {
         paths: &["tokio::world", "tokio::inner"],
         problem: "changes which server a task belongs to",
-        instead: LEAVE_TO_KIT,
+        advice: LEAVE_TO_KIT,
     },
 ];
 
@@ -124,12 +124,12 @@ pub(super) const SUSPICIOUS: &[Entry] = &[
             "std::vec::Vec::leak",
         ],
         problem: "never frees memory",
-        instead: "store the value in the server",
+        advice: "store the value in the server",
     },
     Entry {
         paths: &["std::mem::forget"],
         problem: "is rarely needed here",
-        instead: "check whether ordinary code would do",
+        advice: "check whether ordinary code would do",
     },
 ];
 

@@ -36,7 +36,9 @@ fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings:
         check_calls(names, &group.stream(), joins_paths, findings);
         match &tokens[..index] {
             [.., TokenTree::Ident(name), punct]
-                if joins_paths && is_punct(Some(punct), '!') && names.defined.contains(&unraw(name)) =>
+                if joins_paths
+                    && is_punct(Some(punct), '!')
+                    && names.defined_names.contains(&unraw(name)) =>
             {
                 let mut words = Vec::new();
                 collect_idents(&group.stream(), &mut words);

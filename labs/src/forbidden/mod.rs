@@ -32,14 +32,14 @@ pub struct Finding {
     /// The 1-based column.
     pub column: usize,
     /// The construct and its effect, as a sentence without a full stop.
-    pub what: String,
+    pub problem: String,
     /// A short description of the alternative.
-    pub instead: &'static str,
+    pub advice: &'static str,
 }
 
 impl std::fmt::Display for Finding {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "{}:{}: {}; {}", self.line, self.column, self.what, self.instead)
+        write!(formatter, "{}:{}: {}; {}", self.line, self.column, self.problem, self.advice)
     }
 }
 
@@ -75,7 +75,7 @@ impl Findings {
 
 fn finding_at(span: Span, problem: String, advice: &'static str) -> Finding {
     let start = span.start();
-    Finding { line: start.line, column: start.column + 1, what: problem, instead: advice }
+    Finding { line: start.line, column: start.column + 1, problem, advice }
 }
 
 fn scan(path: &str, text: &str) -> Findings {

@@ -26,7 +26,7 @@ pub(super) struct Names {
     /// Maps each imported name to its path.
     aliases: BTreeMap<String, Vec<String>>,
     /// The names that the file defines itself.
-    pub(super) defined: BTreeSet<String>,
+    pub(super) defined_names: BTreeSet<String>,
 }
 
 struct Import {
@@ -49,7 +49,7 @@ impl Names {
             module.pop();
         }
         let mut names =
-            Names { module, imports: Vec::new(), aliases: BTreeMap::new(), defined: BTreeSet::new() };
+            Names { module, imports: Vec::new(), aliases: BTreeMap::new(), defined_names: BTreeSet::new() };
         names.gather(tokens);
         names.aliases = names
             .imports
@@ -74,10 +74,10 @@ impl Names {
                 TokenTree::Ident(word)
                     if ["fn", "mod", "struct", "enum", "trait", "type"].iter().any(|kind| word == kind) =>
                 {
-                    self.defined.extend(tokens.get(index + 1).and_then(name));
+                    self.defined_names.extend(tokens.get(index + 1).and_then(name));
                 }
                 TokenTree::Ident(word) if word == "macro_rules" => {
-                    self.defined.extend(tokens.get(index + 2).and_then(name))
+                    self.defined_names.extend(tokens.get(index + 2).and_then(name))
                 }
                 _ => {}
             }
@@ -123,7 +123,8 @@ impl Names {
     /// Returns the paths that this path could resolve to. `core` and `alloc` are replaced by `std`.
     pub(super) fn resolve_all(&self, path: &[String]) -> Vec<Vec<String>> {
         let mut targets = vec![self.resolve(path)];
-        let globs = self.imports.iter().filter(|import| import.is_glob && !self.defined.contains(&path[0]));
+        let globs =
+            self.imports.iter().filter(|import| import.is_glob && !self.defined_names.contains(&path[0]));
         targets.extend(globs.map(|import| self.resolve(&[&import.path, path].concat())));
         targets
     }
@@ -180,7 +181,7 @@ impl Names {
                     let is_called = matches!(next.first(), Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis);
                     // A single name is a variable or a type unless it is called. Names that the file defines itself are
                     // allowed.
-                    if !self.defined.contains(&path[0]) && (path.len() > 1 || is_macro || is_called) {
+                    if !self.defined_names.contains(&path[0]) && (path.len() > 1 || is_macro || is_called) {
                         for target in self.resolve_all(&path) {
                             let target = if is_macro { as_macro(target) } else { target };
                             self.check(&target, first.span(), findings);
@@ -202,9 +203,9 @@ impl Names {
     fn check(&self, path: &[String], span: Span, findings: &mut Findings) {
         let describe = |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.problem);
         if let Some(entry) = find(FORBIDDEN, path) {
-            findings.forbid(span, describe(entry), entry.instead);
+            findings.forbid(span, describe(entry), entry.advice);
         } else if let Some(entry) = find(SUSPICIOUS, path) {
-            findings.flag(span, describe(entry), entry.instead);
+            findings.flag(span, describe(entry), entry.advice);
         }
     }
 }

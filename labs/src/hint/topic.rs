@@ -62,12 +62,12 @@ impl<'a> HintBook<'a> {
         let tests: Vec<Topic<'_>> = tests.collect();
         match (&functions[..], &tests[..]) {
             ([topic], _) | ([], [topic]) => Ok(*topic),
-            ([], []) => Err(CliError::usage(self.unknown(name))),
+            ([], []) => Err(CliError::usage(self.unknown_topic_message(name))),
             ([], topics) => match topics.iter().find(|topic| topic.name() == name) {
                 Some(topic) => Ok(*topic),
-                None => Err(ambiguous("tests start with", name, topics)),
+                None => Err(ambiguity_error("tests start with", name, topics)),
             },
-            (topics, _) => Err(ambiguous("functions are named", name, topics)),
+            (topics, _) => Err(ambiguity_error("functions are named", name, topics)),
         }
     }
 
@@ -102,7 +102,7 @@ impl<'a> HintBook<'a> {
         self.parts.iter().flat_map(|part| &part.tests).map(move |hints| Topic::Test(test(hints), hints))
     }
 
-    fn unknown(&self, name: &str) -> String {
+    fn unknown_topic_message(&self, name: &str) -> String {
         let names: Vec<String> = self.functions().chain(self.tests()).map(|topic| topic.name()).collect();
         let prefix = format!("no hint for `{name}`");
         match &suggest::nearest(name, &names)[..] {
@@ -115,7 +115,7 @@ impl<'a> HintBook<'a> {
     }
 }
 
-fn ambiguous(description: &str, name: &str, topics: &[Topic<'_>]) -> CliError {
+fn ambiguity_error(description: &str, name: &str, topics: &[Topic<'_>]) -> CliError {
     let names: Vec<String> = topics.iter().map(Topic::name).collect();
     let names = list(names.iter().map(String::as_str));
     CliError::usage(format!("{} {description} `{name}`: {names}. Choose one of them", topics.len()))
@@ -152,7 +152,7 @@ impl Topic<'_> {
                 None => format!("{} ({})", function.name, part.lab),
             },
             Topic::Test(test, hints) => {
-                let result = match test.map(|test| (test.result, test.edited)) {
+                let result = match test.map(|test| (test.result, test.is_stale)) {
                     None | Some((Outcome::Unknown, _)) => "",
                     Some((Outcome::Passed, _)) => ", which passed in the last run",
                     Some((Outcome::Failed(_), false)) => ", which fails",

@@ -108,9 +108,9 @@ impl Progress {
     /// Returns an error if another command is using the directory; if its progress is from a different build, version
     /// or first seed; if it contains other files; or if it cannot be read or written.
     pub fn open(directory: &Path, identity: Identity, fresh: bool) -> Result<Progress, CliError> {
-        let unusable = |error: io::Error| unusable_dir_error(directory, &error);
+        let to_cli_error = |error: io::Error| unusable_dir_error(directory, &error);
         check_directory(directory)?;
-        let lock = lock(directory).map_err(unusable)?.ok_or_else(|| {
+        let lock = lock(directory).map_err(to_cli_error)?.ok_or_else(|| {
             CliError::usage(format!(
                 "{} is in use by another `soak` or `stress` command: wait for it to finish, or choose another \
                  directory with --dir",
@@ -118,18 +118,18 @@ impl Progress {
             ))
         })?;
         if fresh {
-            clear(directory).map_err(unusable)?;
+            clear(directory).map_err(to_cli_error)?;
         }
         let path = directory.join(PROGRESS);
         let mut file =
-            OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(unusable)?;
-        let text = fs::read(&path).map_err(unusable)?;
+            OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(to_cli_error)?;
+        let text = fs::read(&path).map_err(to_cli_error)?;
         // An incomplete last line means that the command was killed mid-write.
         let end = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
         let scenarios = read(&text[..end], &identity, directory)?;
-        file.set_len(end as u64).and_then(|()| file.seek(SeekFrom::End(0))).map_err(unusable)?;
+        file.set_len(end as u64).and_then(|()| file.seek(SeekFrom::End(0))).map_err(to_cli_error)?;
         if end == 0 {
-            append(&mut file, &identity).map_err(unusable)?;
+            append(&mut file, &identity).map_err(to_cli_error)?;
         }
         Ok(Progress { directory: directory.to_owned(), identity, file, scenarios, _lock: lock })
     }
@@ -181,10 +181,10 @@ impl Progress {
 
     /// Writes the report atomically.
     pub(super) fn write_report(&self, report: &str) -> anyhow::Result<()> {
-        let unfinished = self.directory.join(UNFINISHED_REPORT);
+        let temp_path = self.directory.join(UNFINISHED_REPORT);
         let path = self.report_path();
-        fs::write(&unfinished, report)
-            .and_then(|()| fs::rename(&unfinished, &path))
+        fs::write(&temp_path, report)
+            .and_then(|()| fs::rename(&temp_path, &path))
             .with_context(|| format!("cannot write the report to {}", path.display()))
     }
 

@@ -8,7 +8,7 @@ use super::totals::{Failures, TimeSpent, Totals};
 use crate::cli::{Format, ManySeedsArguments};
 use crate::error::CliError;
 use crate::run::{self, Suite};
-use crate::shrink::relative;
+use crate::shrink::relative_path;
 use crate::targets::Binary;
 use anyhow::Context;
 use indicatif::HumanCount;
@@ -33,7 +33,7 @@ pub(crate) struct Options<'a> {
     /// Prefixes of scenario names; empty to run all scenarios.
     pub(crate) tests: &'a [String],
     pub(crate) seeds: NonZeroU64,
-    pub(crate) common: &'a ManySeedsArguments,
+    pub(crate) arguments: &'a ManySeedsArguments,
     /// Whether to stop when the test program crashes. Otherwise the run is counted as not judged.
     pub(crate) stops_at_crash: bool,
 }
@@ -42,12 +42,15 @@ impl Options<'_> {
     /// Validates the options before a build that may take minutes.
     pub(crate) fn check(&self) -> Result<(), CliError> {
         self.end()?;
-        self.common.dir.as_deref().map_or(Ok(()), |directory| check_directory(&run::absolute(directory)?))
+        self.arguments
+            .dir
+            .as_deref()
+            .map_or(Ok(()), |directory| check_directory(&run::absolute_path(directory)?))
     }
 
     /// Returns the end of the seed range (exclusive).
     fn end(&self) -> Result<u64, CliError> {
-        let from = self.common.from;
+        let from = self.arguments.from;
         let seeds = self.seeds;
         from.checked_add(seeds.get()).ok_or_else(|| {
             CliError::usage(format!("cannot run {seeds} seeds from {from}: the largest seed is {}", u64::MAX))
@@ -73,7 +76,7 @@ pub(crate) struct Session {
 struct BatchSize {
     seeds: u64,
     /// The number of single-seed batches still to run after a crash in a larger batch.
-    single: usize,
+    single_seed_batches: usize,
 }
 
 impl BatchSize {
@@ -81,8 +84,8 @@ impl BatchSize {
     fn adapt(&mut self, elapsed: Duration) {
         let ideal_size = self.seeds as f64 * BATCH_DURATION.as_secs_f64() / elapsed.as_secs_f64().max(1e-3);
         self.seeds = (ideal_size as u64).clamp(1, self.seeds.saturating_mul(MAX_GROWTH));
-        if self.single > 0 {
-            self.single -= 1;
+        if self.single_seed_batches > 0 {
+            self.single_seed_batches -= 1;
             self.seeds = 1;
         }
     }
@@ -91,7 +94,7 @@ impl BatchSize {
     /// the next `jobs` seeds.
     fn narrow(&mut self, results: u64, jobs: usize) {
         self.seeds = results.max(1);
-        self.single = jobs.saturating_add(usize::from(results > 0));
+        self.single_seed_batches = jobs.saturating_add(usize::from(results > 0));
     }
 }
 
@@ -110,11 +113,11 @@ impl Session {
     /// results.
     pub(crate) fn open(options: &Options<'_>, suites: &[Suite]) -> Result<Session, CliError> {
         let selected = run::select(suites, options.tests)?;
-        let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.common;
+        let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.arguments;
         let identity = Identity::new(hash(suites)?, *from);
         let target = suites.first().map_or(Path::new("target"), |suite| suite.binary.target()).to_owned();
         let directory = match dir {
-            Some(directory) => run::absolute(directory)?,
+            Some(directory) => run::absolute_path(directory)?,
             None => {
                 let build = &identity.fingerprint[..16];
                 let name = if *from == 0 { build.to_owned() } else { format!("{build}-from-{from}") };
@@ -181,14 +184,17 @@ impl Session {
                 HumanCount(completed)
             ),
         }
-        eprintln!("Progress: {}", relative(self.progress.directory()));
+        eprintln!("Progress: {}", relative_path(self.progress.directory()));
         if completed == total {
             return Ok(());
         }
         self.progress.delete_report()?;
         let mut bar = Bar::new(total, completed);
-        let mut sizes: Vec<BatchSize> =
-            self.scenarios.iter().map(|_| BatchSize { seeds: INITIAL_BATCH_SIZE, single: 0 }).collect();
+        let mut sizes: Vec<BatchSize> = self
+            .scenarios
+            .iter()
+            .map(|_| BatchSize { seeds: INITIAL_BATCH_SIZE, single_seed_batches: 0 })
+            .collect();
         while let Some(next) = self.next_scenario() {
             bar.begin_batch(&self.scenarios[next].1.name, self.completed_runs());
             let start = Instant::now();
@@ -212,9 +218,9 @@ impl Session {
     /// Returns the scenario with the most remaining runs, so that all advance evenly. Scripts, which run only once,
     /// come first.
     fn next_scenario(&self) -> Option<usize> {
-        let unfinished =
+        let unfinished_scenarios =
             (0..self.scenarios.len()).filter(|index| self.remaining_runs(&self.scenarios[*index].1) > 0);
-        unfinished.max_by_key(|index| {
+        unfinished_scenarios.max_by_key(|index| {
             let scenario = &self.scenarios[*index].1;
             (!scenario.seeded, self.remaining_runs(scenario), std::cmp::Reverse(*index))
         })
@@ -253,8 +259,15 @@ impl Session {
             return Ok(Outcome::Crashed { status, results: totals.runs });
         }
         let cpu_ms = children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
-        let spent = TimeSpent { wall_ms: millis(start.elapsed()), cpu_ms };
-        Ok(Outcome::Finished(Batch { scenario: scenario.name.clone(), from, to, totals, spent, failures }))
+        let time_spent = TimeSpent { wall_ms: millis(start.elapsed()), cpu_ms };
+        Ok(Outcome::Finished(Batch {
+            scenario: scenario.name.clone(),
+            from,
+            to,
+            totals,
+            spent: time_spent,
+            failures,
+        }))
     }
 
     /// Adds a failing run to its batch's failures. Keeps the trace only for the first run with each cause: thousands of
@@ -318,7 +331,7 @@ impl Session {
         }
         match format {
             Format::Json => print!("{json}"),
-            Format::Human => print!("{}", render_text(&relative(&self.progress.report_path()))),
+            Format::Human => print!("{}", render_text(&relative_path(&self.progress.report_path()))),
         }
         Ok(())
     }

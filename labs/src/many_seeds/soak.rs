@@ -133,14 +133,14 @@ pub fn main(arguments: &SoakArguments) -> Result<ExitCode, CliError> {
         command: "soak",
         tests: &arguments.labs,
         seeds: arguments.seeds,
-        common: &arguments.common,
+        arguments: &arguments.common,
         stops_at_crash: true,
     };
     options.check()?;
     let (suites, sources) = suites(arguments)?;
     let mut session = Session::open(&options, &suites)?;
     session.run()?;
-    let scenarios = session.scenarios.iter().map(|(_, listed)| listed);
+    let scenarios = session.scenarios.iter().map(|(_, scenario)| scenario);
     let report = Report::from_progress(&session.progress, scenarios, &arguments.labs, sources);
     session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
     Ok(ExitCode::from(u8::from(report.failed > 0)))
@@ -170,27 +170,37 @@ impl Report {
         sources: Sources,
     ) -> Report {
         let mut totals = Totals::default();
-        let mut spent = TimeSpent::default();
+        let mut time_spent = TimeSpent::default();
         let mut failures = Vec::new();
         let mut by_scenario = Vec::new();
-        for &Listed { ref name, seeded, .. } in scenarios {
+        for &Listed { ref name, seeded: seeded_scenarios, .. } in scenarios {
             let scenario_progress = progress.scenario(name);
             totals.add(&scenario_progress.totals);
-            spent.add(scenario_progress.spent);
+            time_spent.add(scenario_progress.spent);
             failures.extend(scenario_progress.failures);
             let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = scenario_progress.totals;
             let name = name.clone();
-            by_scenario.push(ScenarioTotals { name, seeded, runs, failed, events, virtual_ns, rpcs, rules });
+            by_scenario.push(ScenarioTotals {
+                name,
+                seeded: seeded_scenarios,
+                runs,
+                failed,
+                events,
+                virtual_ns,
+                rpcs,
+                rules,
+            });
         }
-        let custom = totals.rules.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
-        let obligations = tracecheck::rules().iter().map(|rule| rule.id).chain(custom);
+        let custom_rules =
+            totals.rules.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
+        let obligations = tracecheck::rules().iter().map(|rule| rule.id).chain(custom_rules);
         let obligations = obligations
             .map(|id| Obligations { rule: id.to_owned(), met: totals.rules.get(id).copied().unwrap_or(0) });
         let to_entry = |failures: Failures| {
             let first = failures.seeds.first().copied().unwrap_or_default();
             FailureEntry { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
         };
-        let seeded = by_scenario.iter().filter(|scenario| scenario.seeded);
+        let seeded_scenarios = by_scenario.iter().filter(|scenario| scenario.seeded);
         Report {
             soak_report: FORMAT_VERSION,
             kit: env!("CARGO_PKG_VERSION").to_owned(),
@@ -199,15 +209,15 @@ impl Report {
             commit: sources.commit,
             labs: labs.to_vec(),
             from: progress.identity().from,
-            seeds: seeded.map(|scenario| scenario.runs).min().unwrap_or(0),
+            seeds: seeded_scenarios.map(|scenario| scenario.runs).min().unwrap_or(0),
             runs: totals.runs,
             failed: totals.failed,
             events: totals.events,
             virtual_ns: totals.virtual_ns,
             rpcs: totals.rpcs,
             bytes: totals.bytes,
-            wall_ms: spent.wall_ms,
-            cpu_ms: spent.cpu_ms,
+            wall_ms: time_spent.wall_ms,
+            cpu_ms: time_spent.cpu_ms,
             obligations: obligations.collect(),
             failures: failures.into_iter().map(to_entry).collect(),
             scenarios: by_scenario,

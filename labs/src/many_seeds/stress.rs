@@ -56,7 +56,7 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
         command: "stress",
         tests: &arguments.tests,
         seeds: arguments.seeds,
-        common: &arguments.common,
+        arguments: &arguments.common,
         stops_at_crash: false,
     };
     options.check()?;
@@ -92,7 +92,7 @@ fn shrink_run(
         Ok(shrunk) => {
             let path = folder.join(shrink::file_name(&group.test, group.seed));
             shrink::write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
-            group.file = Some(shrink::relative(&path));
+            group.file = Some(shrink::relative_path(&path));
             group.shrunk = Some(shrunk);
         }
         Err(error) => group.not_shrunk = Some(error.message),

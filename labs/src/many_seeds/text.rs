@@ -32,8 +32,8 @@ pub(super) fn failures(groups: &[Group], runs: u64, scenarios: usize, seeds: (u6
             out.push_str(&format!("\n{}\n", heading(number, group)));
             describe(&mut out, group);
         } else {
-            let blank = if number == MAX_DESCRIBED + 1 { "\n" } else { "" };
-            out.push_str(&format!("{blank}{}\n     {}\n", heading(number, group), group.replay()));
+            let blank_line = if number == MAX_DESCRIBED + 1 { "\n" } else { "" };
+            out.push_str(&format!("{blank_line}{}\n     {}\n", heading(number, group), group.replay()));
         }
     }
     if groups.len() > MAX_CAUSES {
@@ -48,8 +48,8 @@ fn verdict(groups: &[Group], runs: u64, scenarios: usize, (from, seeds): (u64, u
         1 => format!(" (seed {from})"),
         _ => format!(" (seeds {} to {})", HumanCount(from), HumanCount(from + seeds - 1)),
     };
-    let count = |judged: bool| {
-        let groups = groups.iter().filter(|group| group.not_judged != judged);
+    let count = |is_judged: bool| {
+        let groups = groups.iter().filter(|group| group.not_judged != is_judged);
         groups.fold((0, 0), |(runs, causes), group| (runs + group.runs, causes + 1))
     };
     let (failed, causes) = count(true);

@@ -42,7 +42,7 @@ pub struct Function {
     /// Its location, if found.
     pub location: Option<Location>,
     /// Whether it has been implemented, as opposed to still being a stub.
-    pub written: bool,
+    pub is_implemented: bool,
 }
 
 /// A scored test.
@@ -57,7 +57,7 @@ pub struct Test {
     /// The last result.
     pub result: Outcome,
     /// Whether the tested code was edited after the last result.
-    pub edited: bool,
+    pub is_stale: bool,
 }
 
 /// The last result of a test.
@@ -87,7 +87,7 @@ pub enum NextTask<'a> {
 impl PartProgress {
     /// Returns the functions that are still stubs.
     pub fn stubs(&self) -> impl Iterator<Item = &Function> {
-        self.functions.iter().filter(|function| !function.written)
+        self.functions.iter().filter(|function| !function.is_implemented)
     }
 
     /// Returns the tests that passed in their last run.
@@ -110,11 +110,11 @@ impl PartProgress {
     /// no test, and a part with a stub does not pass all of them, unless the stub was unused in this very code.
     #[must_use]
     pub fn without_impossible_results(mut self) -> PartProgress {
-        let is_stale = self.tests.iter().all(|test| test.result == Outcome::Passed && test.edited);
+        let is_stale = self.tests.iter().all(|test| test.result == Outcome::Passed && test.is_stale);
         if self.stubs().next().is_some() && (is_stale || !self.is_started()) {
             for test in self.tests.iter_mut().filter(|test| test.result == Outcome::Passed) {
                 test.result = Outcome::Unknown;
-                test.edited = false;
+                test.is_stale = false;
             }
         }
         self
@@ -130,7 +130,7 @@ impl PartProgress {
 
     /// Returns whether at least one function in this part is implemented.
     pub(super) fn is_started(&self) -> bool {
-        self.functions.iter().any(|function| function.written)
+        self.functions.iter().any(|function| function.is_implemented)
     }
 
     /// Returns the next task in this part.
@@ -203,7 +203,7 @@ impl Course {
 /// Returns every scenario of the built test programs by name, with the time of the last edit to the code that it tests.
 fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, u64)> {
     let mut scenarios: BTreeMap<String, (Listed, u64)> = BTreeMap::new();
-    for binary in built::newest(workspace, target) {
+    for binary in built::newest_binaries(workspace, target) {
         let package = binary.directory().strip_prefix(&workspace.root).ok().and_then(Path::to_str);
         let tested_dirs = package.map(fingerprint::tested_dirs).unwrap_or_default();
         let edited = tested_dirs
@@ -252,7 +252,7 @@ fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<
                 .find(|location| location.task.is_some())
                 .or(locations.first())
                 .cloned(),
-            written: !texts.iter().any(|(_, text)| stubs::is_stub(text, &part.lab, name)),
+            is_implemented: !texts.iter().any(|(_, text)| stubs::is_stub(text, &part.lab, name)),
         }
     };
     let mut names: Vec<String> = hints.functions.iter().map(|hints| hints.name.clone()).collect();
@@ -271,8 +271,9 @@ fn tests(
     scenarios: &BTreeMap<String, (Listed, u64)>,
     last: &BTreeMap<String, LastResult>,
 ) -> Vec<Test> {
-    let scored = scenarios.values().filter(|(listed, _)| listed.part == part.lab && listed.points > 0);
-    let mut names: Vec<&String> = scored.map(|(listed, _)| &listed.name).collect();
+    let scored_scenarios =
+        scenarios.values().filter(|(listed, _)| listed.part == part.lab && listed.points > 0);
+    let mut names: Vec<&String> = scored_scenarios.map(|(listed, _)| &listed.name).collect();
     if names.is_empty() {
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
@@ -289,7 +290,7 @@ fn tests(
                 Some(LastResult { failed: None, .. }) => Outcome::Passed,
                 Some(LastResult { failed: Some(seed), .. }) => Outcome::Failed(*seed),
             },
-            edited: last.is_some_and(|last| edited > last.built_ms),
+            is_stale: last.is_some_and(|last| edited > last.built_ms),
         }
     };
     names.into_iter().map(test).collect()

@@ -62,16 +62,16 @@ fn table(course: &Course) -> String {
         let functions = format!("{written} of {}", part.functions.len());
         let tests = format!("{} of {}", part.passed().count(), part.tests.len());
         let points = part.points();
-        sum = sum.zip(points).map(|((earned, possible), (part_earned, part_possible))| {
-            (earned + part_earned, possible + part_possible)
+        sum = sum.zip(points).map(|((earned_points, max_points), (part_earned, part_max))| {
+            (earned_points + part_earned, max_points + part_max)
         });
-        let points =
-            points.map_or("unknown".to_owned(), |(earned, maximum)| format!("{earned} of {maximum}"));
+        let points = points
+            .map_or("unknown".to_owned(), |(earned_points, maximum)| format!("{earned_points} of {maximum}"));
         out.push_str(&format!("{:<8}{functions:>17}{tests:>19}{points:>14}\n", part.lab));
     }
     match sum {
-        Some((earned, maximum)) => {
-            out.push_str(&format!("{:<44}{:>14}\n", "all", format!("{earned} of {maximum}")));
+        Some((earned_points, maximum)) => {
+            out.push_str(&format!("{:<44}{:>14}\n", "all", format!("{earned_points} of {maximum}")));
         }
         None => out
             .push_str("\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n"),
@@ -91,11 +91,11 @@ fn describe_part(out: &mut String, part: &PartProgress) {
     entry("failed", &tests(&mut part.failed()));
     entry("passed", &tests(&mut part.passed()));
     entry("not run yet", &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)));
-    let edited = part.tests.iter().filter(|test| test.edited).count();
-    if edited > 0 {
+    let stale_count = part.tests.iter().filter(|test| test.is_stale).count();
+    if stale_count > 0 {
         let results = match part.passed().count() + part.failed().count() {
-            count if count == edited => "these results".to_owned(),
-            _ => format!("{edited} of these results"),
+            count if count == stale_count => "these results".to_owned(),
+            _ => format!("{stale_count} of these results"),
         };
         let note =
             format!("The code has changed since {results}. To update them, run `cargo labs progress --run`.");

@@ -55,6 +55,10 @@ fn declared_function(line: &str) -> Option<&str> {
 /// Returns the task description from this part's marker directly above a function.
 fn task(lines_above: &[&str], part: &str) -> Option<String> {
     let marker = format!("// region {part}:");
-    let nearby = lines_above.iter().rev().take(MAX_MARKER_DISTANCE).take_while(|line| line.trim() != "}");
-    nearby.filter_map(|line| line.trim().strip_prefix(&marker)).map(|task| task.trim().to_owned()).next()
+    let nearby_lines =
+        lines_above.iter().rev().take(MAX_MARKER_DISTANCE).take_while(|line| line.trim() != "}");
+    nearby_lines
+        .filter_map(|line| line.trim().strip_prefix(&marker))
+        .map(|task| task.trim().to_owned())
+        .next()
 }

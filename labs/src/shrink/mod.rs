@@ -32,7 +32,7 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
     match arguments.format {
         Format::Json => println!("{}", Line::Shrunk(shrunk).to_json()),
-        Format::Human => print!("{}", render(&shrunk, &relative(&path))),
+        Format::Human => print!("{}", render(&shrunk, &relative_path(&path))),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -68,13 +68,13 @@ pub(crate) fn file_name(test: &str, seed: u64) -> String {
 
 /// Writes the file, and creates its directory if necessary.
 pub(crate) fn write(schedule: &Schedule, shrunk: &ShrunkLine, path: &Path) -> Result<(), CliError> {
-    let text = schedule.to_toml(shrunk, &relative(path));
+    let text = schedule.to_toml(shrunk, &relative_path(path));
     let parent = path.parent().unwrap_or(Path::new("/"));
     let written = std::fs::create_dir_all(parent).and_then(|()| {
         // A full disk must not destroy the file saved for an earlier failure.
-        let temporary = tempfile::NamedTempFile::new_in(parent)?;
-        std::fs::write(temporary.path(), text)?;
-        temporary.persist(path).map(drop).map_err(|error| error.error)
+        let temp_file = tempfile::NamedTempFile::new_in(parent)?;
+        std::fs::write(temp_file.path(), text)?;
+        temp_file.persist(path).map(drop).map_err(|error| error.error)
     });
     written.map_err(|error| {
         CliError::usage(format!(
@@ -91,11 +91,11 @@ fn output_path(path: &Path) -> Result<PathBuf, CliError> {
             path.display()
         )));
     }
-    run::absolute(path)
+    run::absolute_path(path)
 }
 
 /// Returns the path relative to the current directory, if it is below it.
-pub(crate) fn relative(path: &Path) -> String {
+pub(crate) fn relative_path(path: &Path) -> String {
     let current_dir = std::env::current_dir().ok();
     let relative = current_dir.as_ref().and_then(|current_dir| path.strip_prefix(current_dir).ok());
     relative.unwrap_or(path).display().to_string()

@@ -64,10 +64,11 @@ pub(crate) fn describe_remaining(shrunk: &ShrunkLine, max_faults: usize) -> Vec<
     if let Some(wait) = shrunk.plan.wait_ms {
         lines.push(format!("each wait in the test is limited to {wait} ms"));
     }
-    let idle: Vec<String> = shrunk.plan.idle_clients.iter().map(|client| format!("c{client}")).collect();
-    if !idle.is_empty() {
-        let verb = if idle.len() == 1 { "does" } else { "do" };
-        lines.push(format!("{} {verb} nothing", idle.join(", ")));
+    let idle_clients: Vec<String> =
+        shrunk.plan.idle_clients.iter().map(|client| format!("c{client}")).collect();
+    if !idle_clients.is_empty() {
+        let verb = if idle_clients.len() == 1 { "does" } else { "do" };
+        lines.push(format!("{} {verb} nothing", idle_clients.join(", ")));
     }
     lines
 }
@@ -79,7 +80,7 @@ fn summarize(out: &mut String, shrunk: &ShrunkLine, max_faults: usize) {
 }
 
 fn notes(shrunk: &ShrunkLine) -> Vec<String> {
-    let exhausted =
+    let budget_note =
         shrunk.exhausted.then(|| "A smaller run may exist. Use --runs to search longer.".to_owned());
-    shrunk.note.iter().cloned().chain(exhausted).collect()
+    shrunk.note.iter().cloned().chain(budget_note).collect()
 }

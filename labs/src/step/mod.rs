@@ -285,7 +285,7 @@ impl Shared {
                 self.session.data(&program, first, Some(number)).map(|data| Response::html(page(&data, true)))
             }
             ("GET", "export") => {
-                let script = self.session.last();
+                let script = self.session.last_script();
                 self.session.data(&program, &script, None).map(|data| Response::html(page(&data, false)))
             }
             ("GET", "trace") => self.session.trace().map(Response::html),

@@ -118,17 +118,17 @@ pub(super) struct Session {
     /// The questions to ask, as JSON for the page.
     questions: Value,
     /// The most recently played script.
-    last: Mutex<Script>,
+    last_script: Mutex<Script>,
 }
 
 impl Session {
     pub(super) fn new(parts: Vec<(&'static str, String)>, questions: Value) -> Result<Session, CliError> {
         let folder = TempDir::with_prefix("raftlab-").context("cannot create a temporary directory")?;
-        Ok(Session { folder, parts, questions, last: Mutex::default() })
+        Ok(Session { folder, parts, questions, last_script: Mutex::default() })
     }
 
-    pub(super) fn last(&self) -> Script {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(super) fn last_script(&self) -> Script {
+        self.last_script.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the initial data for the page. Without a build number, the page sends no requests.
@@ -155,7 +155,7 @@ impl Session {
         known: usize,
     ) -> Result<PlayResult, CliError> {
         // The runs share their files, so only one can be played at a time.
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
         let file = self.folder.path().join("steps.script");
         let trace = self.folder.path().join("trace.jsonl");
         fs::write(&file, script.text()).with_context(|| format!("cannot write {}", file.display()))?;
@@ -188,7 +188,7 @@ impl Session {
 
     /// Returns the last run as a `tracecheck view` page.
     pub(super) fn trace(&self) -> Result<String, CliError> {
-        let _last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let _last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
         let (trace, page) = (self.folder.path().join("trace.jsonl"), self.folder.path().join("trace.html"));
         // Both programs are built together, in the same directory.
         let program =
@@ -207,8 +207,8 @@ fn strip_location(message: &str, file: &Path) -> String {
     if let Some((_, step)) = reason.split_once(" cannot be read: ") {
         return format!("invalid step: {step}");
     }
-    let numbered = reason.strip_prefix("line ").and_then(|reason| reason.split_once(": "));
-    numbered.map_or(reason, |(_, reason)| reason).to_owned()
+    let line_and_reason = reason.strip_prefix("line ").and_then(|reason| reason.split_once(": "));
+    line_and_reason.map_or(reason, |(_, reason)| reason).to_owned()
 }
 
 /// Returns why a run ended, and the events that prove it.
@@ -253,8 +253,8 @@ fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
 
 fn printed_lines(records: &[Record]) -> Vec<PrintedLine> {
     let line = |record: &Record| match &record.event {
-        Event::Printed { by, line } => {
-            Some(PrintedLine { t_ns: record.t_ns, server: by.to_string(), line: line.clone() })
+        Event::Printed { by: node, line } => {
+            Some(PrintedLine { t_ns: record.t_ns, server: node.to_string(), line: line.clone() })
         }
         _ => None,
     };

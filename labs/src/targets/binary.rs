@@ -188,10 +188,11 @@ impl Binary {
     /// # Errors
     /// Returns an error if the file cannot be copied.
     pub fn copy_to(&self, path: &Path) -> Result<Binary, CliError> {
-        let temporary = path.with_extension("part");
+        let temp_path = path.with_extension("part");
         // An older program at `path` may still be running, so it is replaced instead of overwritten.
-        let copied = std::fs::copy(&self.path, &temporary).and_then(|_| std::fs::rename(&temporary, path));
-        copied.with_context(|| format!("cannot copy the test program {}", self.path.display()))?;
+        let copy_result =
+            std::fs::copy(&self.path, &temp_path).and_then(|_| std::fs::rename(&temp_path, path));
+        copy_result.with_context(|| format!("cannot copy the test program {}", self.path.display()))?;
         Ok(Binary { path: path.to_owned(), ..self.clone() })
     }
 
@@ -218,9 +219,9 @@ impl Binary {
     pub fn list(&self) -> Result<Vec<Listed>, CliError> {
         let output = self.command("list").output().map_err(|error| self.spawn_error(&error))?;
         let text = String::from_utf8_lossy(&output.stdout);
-        let listed: Result<Vec<Listed>, _> = text.lines().map(serde_json::from_str).collect();
-        match listed {
-            Ok(listed) if output.status.success() => Ok(listed),
+        let scenarios: Result<Vec<Listed>, _> = text.lines().map(serde_json::from_str).collect();
+        match scenarios {
+            Ok(scenarios) if output.status.success() => Ok(scenarios),
             _ => Err(self.no_answer_error("list its scenarios", output.status)),
         }
     }

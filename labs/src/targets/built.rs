@@ -8,7 +8,7 @@ use std::time::SystemTime;
 const MAIN: &str = "tests/labs/main.rs";
 
 /// Returns the newest test program of each package, ordered from newest to oldest.
-pub(crate) fn newest(workspace: &Workspace, target: &Path) -> Vec<Binary> {
+pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binary> {
     let entries = std::fs::read_dir(target.join("debug").join("deps")).into_iter().flatten().flatten();
     let mut programs: Vec<(SystemTime, PathBuf, PathBuf)> = entries
         .filter_map(|entry| {
@@ -25,13 +25,13 @@ pub(crate) fn newest(workspace: &Workspace, target: &Path) -> Vec<Binary> {
         })
         .collect();
     programs.sort();
-    let mut newest: Vec<Binary> = Vec::new();
+    let mut binaries: Vec<Binary> = Vec::new();
     for (_, program, package) in programs.into_iter().rev() {
-        if newest.iter().all(|other| other.directory() != package) {
-            newest.push(Binary::at(program, package));
+        if binaries.iter().all(|other| other.directory() != package) {
+            binaries.push(Binary::at(program, package));
         }
     }
-    newest
+    binaries
 }
 
 /// Infers a program's package from its list of source files. Returns the package's path relative to the workspace root.

@@ -188,8 +188,8 @@ pub fn directory(root: &Path) -> PathBuf {
 
 /// Returns the directory for the latest test results, given the build directory.
 pub(crate) fn results_directory(target: &Path) -> PathBuf {
-    let configured = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
-    configured.map_or_else(|| target.join("raftlab"), PathBuf::from)
+    let configured_dir = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
+    configured_dir.map_or_else(|| target.join("raftlab"), PathBuf::from)
 }
 
 /// Creates the error for a failure to start cargo.

@@ -42,7 +42,7 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     })?;
     let plan = plan::plan(&current, &new, &arguments.take).map_err(CliError::usage)?;
     if plan.changes.is_empty() {
-        print!("{}", text::unchanged(&plan));
+        print!("{}", text::describe_unchanged(&plan));
         return Ok(ExitCode::SUCCESS);
     }
     let git = Git::at(&root);
@@ -57,7 +57,7 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     reject_uncommitted(&git, &current.files, &plan)?;
     commit(&root, &git, &current.files, &plan)?;
     let after = git.run(&["rev-parse", "--short", "HEAD"])?;
-    print!("{}", text::upgraded(&plan, &new.list, &before, &after));
+    print!("{}", text::describe_upgrade(&plan, &new.list, &before, &after));
     Ok(ExitCode::SUCCESS)
 }
 

@@ -55,11 +55,11 @@ pub struct Plan {
     /// The new contents of each changed file; `None` deletes the file.
     pub changes: BTreeMap<String, Option<Vec<u8>>>,
     /// Student files that are replaced with the released solution on request.
-    pub taken: Vec<String>,
+    pub adopted_solutions: Vec<String>,
     /// Student-edited kit files that are replaced with the new kit's version.
-    pub replaced: Vec<String>,
+    pub replaced_files: Vec<String>,
     /// Student-edited kit files that are kept because the new kit did not change them.
-    pub edited: Vec<String>,
+    pub kept_edits: Vec<String>,
     /// Parts that the new starter adds.
     pub parts: Vec<String>,
     /// Parts whose solution is in the new starter but was not requested.
@@ -107,7 +107,7 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
         let decision = if current == incoming {
             Decision::Keep
         } else if requested_files.contains(path.as_str()) {
-            plan.taken.push(path.clone());
+            plan.adopted_solutions.push(path.clone());
             Decision::Write
         } else if student_files.contains(path.as_str()) {
             let is_replaceable = current.is_none() || !(is_edited || with_solution.contains(path.as_str()));
@@ -118,11 +118,11 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
         match decision {
             Decision::Keep => continue,
             Decision::KeepEdited => {
-                plan.edited.push(path.clone());
+                plan.kept_edits.push(path.clone());
                 continue;
             }
             Decision::Write => {}
-            Decision::Overwrite => plan.replaced.push(path.clone()),
+            Decision::Overwrite => plan.replaced_files.push(path.clone()),
         }
         plan.changes.insert(path.clone(), incoming.cloned());
     }
@@ -170,8 +170,8 @@ fn find_missing_items(local: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<S
     let interface = |files: &Files, path: &str| {
         files.get(path).and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
     };
-    let unchanged = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
-    let entries = unchanged.filter_map(|path| {
+    let unchanged_files = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
+    let entries = unchanged_files.filter_map(|path| {
         let missing = signatures::missing(&interface(&new.files, path)?, &interface(&local.files, path)?);
         (!missing.is_empty()).then(|| (path.to_owned(), missing))
     });

@@ -9,9 +9,9 @@ const MAX_LISTED: usize = 4;
 
 /// Describes an upgrade from the commit `before` to the commit `after`. `new` is the new starter's list of student
 /// files.
-pub(super) fn upgraded(plan: &Plan, new: &StudentFiles, before: &str, after: &str) -> String {
+pub(super) fn describe_upgrade(plan: &Plan, new: &StudentFiles, before: &str, after: &str) -> String {
     let files = if plan.changes.len() == 1 { "file" } else { "files" };
-    let note = if plan.taken.is_empty() { "Your own files are unchanged." } else { "" };
+    let note = if plan.adopted_solutions.is_empty() { "Your own files are unchanged." } else { "" };
     let mut blocks = vec![paragraph(&format!(
         "Upgraded the kit in commit {after}: {} {files} changed. {note}",
         plan.changes.len()
@@ -20,9 +20,12 @@ pub(super) fn upgraded(plan: &Plan, new: &StudentFiles, before: &str, after: &st
         blocks.push(paragraph(&format!("New part {}: {}.", part.lab, part.files.join(", "))));
     }
     for (paths, message) in [
-        (&plan.taken, "These files now contain the released solution. To restore your own version:"),
         (
-            &plan.replaced,
+            &plan.adopted_solutions,
+            "These files now contain the released solution. To restore your own version:",
+        ),
+        (
+            &plan.replaced_files,
             "You had edited these kit files, and the upgrade replaced them. To restore your version:",
         ),
     ] {
@@ -38,7 +41,7 @@ pub(super) fn upgraded(plan: &Plan, new: &StudentFiles, before: &str, after: &st
 }
 
 /// Describes an upgrade that changed nothing.
-pub(super) fn unchanged(plan: &Plan) -> String {
+pub(super) fn describe_unchanged(plan: &Plan) -> String {
     let mut blocks = vec![paragraph("This tree is already up to date: nothing was changed.")];
     blocks.extend(notes(plan));
     blocks.join("\n")
@@ -47,8 +50,8 @@ pub(super) fn unchanged(plan: &Plan) -> String {
 /// Returns notes that apply whether or not anything was changed.
 fn notes(plan: &Plan) -> Vec<String> {
     let mut blocks = Vec::new();
-    if !plan.edited.is_empty() {
-        let paths = plan.edited.iter().map(|path| format!("  {path}\n")).collect::<String>();
+    if !plan.kept_edits.is_empty() {
+        let paths = plan.kept_edits.iter().map(|path| format!("  {path}\n")).collect::<String>();
         let message = "You have edited these kit files. Your versions were kept, but your work will be graded with \
             the original files:";
         blocks.push(paragraph(message) + &paths);

@@ -51,8 +51,8 @@ pub fn errors(messages: &str) -> String {
     if !others.is_empty() {
         out.push('\n');
     }
-    for (short, _) in others.iter().take(MAX_SHORT_ERRORS) {
-        out.push_str(&format!("\n{short}"));
+    for (short_message, _) in others.iter().take(MAX_SHORT_ERRORS) {
+        out.push_str(&format!("\n{short_message}"));
     }
     if others.len() > MAX_SHORT_ERRORS {
         out.push_str(&format!("\nand {} more errors", others.len() - MAX_SHORT_ERRORS));

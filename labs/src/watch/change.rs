@@ -28,7 +28,7 @@ pub struct Changes {
     /// Tests that still fail, but for a different reason.
     pub other_cause: Vec<String>,
     /// Tests that no longer hit a stub, but fail at a later point.
-    pub further: Vec<String>,
+    pub progressed: Vec<String>,
 }
 
 impl Changes {
@@ -42,7 +42,7 @@ impl Changes {
                 (_, Passed) => &mut changes.passing,
                 (Passed, _) => &mut changes.failing,
                 (Failed(Some(old_cause)), Failed(Some(now))) if old_cause != now => &mut changes.other_cause,
-                (NotWritten, Failed(_)) if before.contains_key(name) => &mut changes.further,
+                (NotWritten, Failed(_)) if before.contains_key(name) => &mut changes.progressed,
                 _ => continue,
             };
             changed.push(name.clone());
@@ -56,7 +56,7 @@ impl Changes {
             (&self.failing, "now fails", "now fail"),
             (&self.passing, "now passes", "now pass"),
             (&self.other_cause, "fails for a different reason", "fail for a different reason"),
-            (&self.further, "gets further, but still fails", "get further, but still fail"),
+            (&self.progressed, "gets further, but still fails", "get further, but still fail"),
         ];
         let lines =
             lines.into_iter().filter(|(names, ..)| !names.is_empty()).map(|(names, singular, plural)| {

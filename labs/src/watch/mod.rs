@@ -31,7 +31,7 @@ struct Watch {
     /// The previous results.
     results: TestResults,
     /// The test whose report was printed last, and the cause of its failure.
-    reported: Option<(String, Option<String>)>,
+    last_report: Option<(String, Option<String>)>,
 }
 
 /// Runs the command.
@@ -52,7 +52,7 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     println!("The first build may take a minute or two.");
     let sources = Sources::scan(&workspace.root);
     let results = previous_results(&course);
-    let mut watch = Watch { workspace, filters, sources, results, reported: None };
+    let mut watch = Watch { workspace, filters, sources, results, last_report: None };
     loop {
         if watch.build_and_run()? {
             while !watch.sources.have_changed() {
@@ -142,7 +142,7 @@ impl Watch {
         let failures: Vec<&RunLine> = rows.iter().filter_map(|row| row.failures().next()).collect();
         // In order of interest: a test that has just broken, one that fails for a different reason or gets further, and
         // then any whose failure is not just a stub.
-        let by_priority = [&changes.failing, &changes.other_cause, &changes.further];
+        let by_priority = [&changes.failing, &changes.other_cause, &changes.progressed];
         let changed = by_priority
             .into_iter()
             .find_map(|names| failures.iter().find(|run| names.contains(&run.scenario)))
@@ -160,7 +160,7 @@ impl Watch {
         let failure = (run.scenario.clone(), run.key.clone());
         let name = &run.scenario;
         let seed = run.seed;
-        if self.reported.as_ref() == Some(&failure) {
+        if self.last_report.as_ref() == Some(&failure) {
             println!(
                 "\n{name} still fails for the same reason. To replay it:\n  cargo labs replay {name} {seed}"
             );
@@ -169,7 +169,7 @@ impl Watch {
             let topic = missing_function(run).unwrap_or_else(|| name.clone());
             println!("\nFor a hint:\n  cargo labs hint {topic}");
         }
-        self.reported = Some(failure);
+        self.last_report = Some(failure);
     }
 }
 

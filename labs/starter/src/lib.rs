@@ -84,9 +84,9 @@ impl Default for Handout<'_> {
 pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut list = StudentFiles::load(root)?;
     let count_up_to = |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
-    let released = count_up_to(handout.through)?.unwrap_or(list.parts.len());
+    let released_count = count_up_to(handout.through)?.unwrap_or(list.parts.len());
     let solved = count_up_to(handout.solved)?.unwrap_or(0);
-    if let (true, Some(last), Some(lab)) = (solved > released, handout.through, handout.solved) {
+    if let (true, Some(last), Some(lab)) = (solved > released_count, handout.through, handout.solved) {
         bail!("cannot include the solution to {lab}, because only the parts up to {last} are included");
     }
     let is_solved_core =
@@ -108,10 +108,10 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     for (path, regions) in &regions {
         let text = String::from_utf8_lossy(&course[path]);
         let is_unsolved = |region: &&Region| list.position(&region.lab).is_ok_and(|part| part >= solved);
-        let unsolved: Vec<&Region> = regions.iter().filter(is_unsolved).collect();
-        let has_stubs = !unsolved.is_empty();
+        let unsolved_regions: Vec<&Region> = regions.iter().filter(is_unsolved).collect();
+        let has_stubs = !unsolved_regions.is_empty();
         if has_stubs {
-            let text = regions::replace_bodies(&text, unsolved, handout.new_body);
+            let text = regions::replace_bodies(&text, unsolved_regions, handout.new_body);
             files.insert(path.clone(), insert_below_docs(&text, ALLOW_IN_FILE).into_bytes());
         }
         if let Some((package, _)) = path.split_once("/src/") {
@@ -128,9 +128,9 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     if handout.style == Style::Open {
         list = open::convert(&mut files)?;
     }
-    unreleased::withhold_tests(&mut files, &list.parts[released..])?;
+    unreleased::withhold_tests(&mut files, &list.parts[released_count..])?;
     manifests::trim(&mut files, &course)?;
-    added::add(&mut files, &list.parts[..released], solved, handout.assistants);
+    added::add(&mut files, &list.parts[..released_count], solved, handout.assistants);
     selection::remove_dead_links(&mut files, &course);
     Ok(files)
 }
@@ -159,8 +159,8 @@ pub fn regions_by_file(
         match regions::find(&String::from_utf8_lossy(bytes)) {
             Ok(regions) if regions.is_empty() => {}
             Ok(regions) => {
-                let unlisted = regions.iter().filter(|region| !list.owns(&region.lab, path));
-                problems.extend(unlisted.map(|Region { lab, line, .. }| {
+                let unlisted_regions = regions.iter().filter(|region| !list.owns(&region.lab, path));
+                problems.extend(unlisted_regions.map(|Region { lab, line, .. }| {
                     format!(
                         "{path}:{line}: this file has a {lab} region, but {} does not list it for {lab}; list it, \
                          or move the function",

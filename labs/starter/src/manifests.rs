@@ -146,8 +146,8 @@ fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result
     }
     let mut config = parse_manifest(files, CONFIG)?;
     if let Some(aliases) = config.get_mut("alias").and_then(Item::as_table_mut) {
-        let runs_removed = |alias: &str| alias.split_whitespace().any(|word| names.contains(word));
-        aliases.retain(|_, alias| !alias.as_str().is_some_and(runs_removed));
+        let runs_removed_crate = |alias: &str| alias.split_whitespace().any(|word| names.contains(word));
+        aliases.retain(|_, alias| !alias.as_str().is_some_and(runs_removed_crate));
     }
     files.insert(CONFIG.to_owned(), config.to_string().into_bytes());
     Ok(())

@@ -31,14 +31,14 @@ const HINTS: &str = "labs/hints/";
 /// # Errors
 /// Returns an error if something that must be changed does not exist.
 pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
-    let guided = StudentFiles::parse(&text(files, student_files::PATH)?)?;
-    let open = guided.for_open_style();
+    let guided_list = StudentFiles::parse(&text(files, student_files::PATH)?)?;
+    let open = guided_list.for_open_style();
     let list = toml_edit::ser::to_string_pretty(&open)?;
     files.insert(student_files::PATH.to_owned(), format!("{LIST_HEAD}{list}").into_bytes());
-    let core: Vec<&str> = guided.all().flat_map(|part| &part.files).map(String::as_str).collect();
+    let core: Vec<&str> = guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
     let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
     let functions = functions(files, &core)?;
-    convert_handouts(files, &guided, &core, &functions)?;
+    convert_handouts(files, &guided_list, &core, &functions)?;
     let server = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
     files.retain(|path, _| {
         !core.contains(&path.as_str()) && !server.iter().any(|server| path.starts_with(server.as_str()))
@@ -72,12 +72,12 @@ fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
 /// Removes the guided functions from the book and the hints.
 fn convert_handouts(
     files: &mut Files,
-    guided: &StudentFiles,
+    guided_list: &StudentFiles,
     core: &[&str],
     functions: &[String],
 ) -> anyhow::Result<()> {
     let is_core_part = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
-    for Part { lab, .. } in guided.all().filter(is_core_part) {
+    for Part { lab, .. } in guided_list.all().filter(is_core_part) {
         files.remove(&format!("{HINTS}{lab}.toml"));
         edit_file(files, &format!("{BOOK}{lab}.md"), |text| {
             let task = between(text, "\n**You write** ", "\n\n")?;

@@ -99,9 +99,12 @@ fn write(
     let starter = Workspace { root: out.to_owned(), target_directory: None };
     // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove them on the first
     // build.
-    let mut tidy = starter.cargo();
-    tidy.args(["metadata", "--offline", "--format-version", "1"]).stdout(Stdio::null()).stderr(Stdio::null());
-    let _ = tidy.status();
+    let mut cargo_command = starter.cargo();
+    cargo_command
+        .args(["metadata", "--offline", "--format-version", "1"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let _ = cargo_command.status();
     if with_crates {
         vendor::add(&starter)?;
     }
@@ -121,16 +124,16 @@ fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
     // Using the date of the course's last commit makes the starter's commit reproducible.
     let date = Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
     let git = Git::at(out).as_kit().with_date(date.unwrap_or(FALLBACK_DATE));
-    let outer = git.run(&["rev-parse", "--show-toplevel"]).ok();
+    let enclosing_repository = git.run(&["rev-parse", "--show-toplevel"]).ok();
     let committed = git
         .run(&["init", "--quiet", "--template="])
         .and_then(|_| git.run(&["symbolic-ref", "HEAD", "refs/heads/main"]))
         .and_then(|_| git.run_with_paths(&["update-index", "--add", "-z", "--stdin"], &paths))
         .and_then(|_| git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE]));
-    match (committed, outer) {
+    match (committed, enclosing_repository) {
         (Ok(_), None) => "It is a git repository with one commit.".to_owned(),
-        (Ok(_), Some(outer)) => format!(
-            "It is a git repository with one commit.\nnote: it is inside another repository, {outer}, which \
+        (Ok(_), Some(enclosing_repository)) => format!(
+            "It is a git repository with one commit.\nnote: it is inside another repository, {enclosing_repository}, which \
              will not include its files; move it elsewhere before you publish it."
         ),
         (Err(error), _) => format!(

@@ -3,7 +3,7 @@
 use mutants::regions::{Region, find, replace_bodies, stub};
 
 /// Returns the file with a stub in place of every region.
-fn stubbed(text: &str) -> String {
+fn with_stubs(text: &str) -> String {
     let regions = find(text).unwrap_or_else(|error| panic!("{}: {}", error.line, error.sentence));
     replace_bodies(text, &regions, |region, _| stub(region))
 }
@@ -52,7 +52,7 @@ impl Core {
     fn kept() { /* region lab2a: no */ }
 }
 ";
-    assert_eq!(stubbed(text), expected);
+    assert_eq!(with_stubs(text), expected);
 }
 
 #[test]
@@ -86,15 +86,19 @@ fn given() {
     // A marker must be on a line of its own: the one after `trait T {` is an ordinary comment.
     let expected =
         expected.replace("{\n    labrpc::not_implemented!(\"lab1: default: default\")\n}", "{ 2 }");
-    assert_eq!(stubbed(text), expected);
+    assert_eq!(with_stubs(text), expected);
 }
 
 #[test]
 fn descriptions_are_escaped_and_wrapped() {
     let text = "// region lab2a: say \"{}\" and \\n\nfn a() {}\n";
-    assert!(stubbed(text).contains(r#"("lab2a: a: say \"{}\" and \\n")"#), "{}", stubbed(text));
-    let long = format!("// region lab2a: {}\nfn a() {{}}\n", "word ".repeat(30));
-    assert!(stubbed(&long).contains("not_implemented!(\n        \"lab2a: a: word"), "{}", stubbed(&long));
+    assert!(with_stubs(text).contains(r#"("lab2a: a: say \"{}\" and \\n")"#), "{}", with_stubs(text));
+    let long_marker = format!("// region lab2a: {}\nfn a() {{}}\n", "word ".repeat(30));
+    assert!(
+        with_stubs(&long_marker).contains("not_implemented!(\n        \"lab2a: a: word"),
+        "{}",
+        with_stubs(&long_marker)
+    );
 }
 
 #[test]
@@ -102,9 +106,9 @@ fn line_endings_and_comments_are_preserved() {
     let text = "// regional\r\n// region lab2a: go\r\nfn a() {\r\n    1;\r\n}\r\n// end\r\n";
     let expected = "// regional\r\n// region lab2a: go\r\nfn a() {\n    \
                     labrpc::not_implemented!(\"lab2a: a: go\")\n}\r\n// end\r\n";
-    assert_eq!(stubbed(text), expected);
+    assert_eq!(with_stubs(text), expected);
     // Replacing a stub again has no effect.
-    assert_eq!(stubbed(expected), expected);
+    assert_eq!(with_stubs(expected), expected);
 }
 
 #[test]
@@ -131,14 +135,14 @@ fn a_marker_needs_a_function() {
 
 #[test]
 fn a_body_has_only_one_marker() {
-    let twice = "// region lab2a: one\n// region lab2b: two\nfn a() {}\n";
+    let two_markers = "// region lab2a: one\n// region lab2b: two\nfn a() {}\n";
     assert_eq!(
-        error(twice),
+        error(two_markers),
         (2, "`a` already belongs to the region on line 1; a function can have only one marker".to_owned())
     );
-    let nested = "// region lab2a: one\nfn a() {\n    // region lab2a: two\n    fn b() {}\n}\n";
+    let nested_markers = "// region lab2a: one\nfn a() {\n    // region lab2a: two\n    fn b() {}\n}\n";
     assert_eq!(
-        error(nested),
+        error(nested_markers),
         (3, "`b` already belongs to the region on line 1; a function can have only one marker".to_owned())
     );
 }

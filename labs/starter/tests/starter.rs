@@ -17,7 +17,7 @@ const LOG: &str = "// region lab2b: append\nfn append() {\n    2;\n}\n";
 const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/election.rs\"]\n\n[[part]]\nlab = \"lab2b\"\n\
                     files = [\"raft/src/log.rs\"]\n";
 
-fn solved(last: &str) -> Handout<'_> {
+fn solved_handout(last: &str) -> Handout<'_> {
     Handout { solved: Some(last), ..Handout::default() }
 }
 
@@ -129,14 +129,14 @@ fn stubs_replace_the_solution_and_nothing_else_changes() {
 #[test]
 fn solutions_can_be_included_part_by_part() {
     let workspace = workspace(&[]);
-    let files = generate(workspace.path(), &solved("lab2a")).expect("a good workspace");
+    let files = generate(workspace.path(), &solved_handout("lab2a")).expect("a good workspace");
     assert_eq!(text(&files, "raft/src/election.rs"), ELECTION);
     assert!(text(&files, "raft/src/log.rs").contains("not_implemented"));
-    let files = generate(workspace.path(), &solved("lab2b")).expect("a good workspace");
+    let files = generate(workspace.path(), &solved_handout("lab2b")).expect("a good workspace");
     assert_eq!(text(&files, "raft/src/log.rs"), LOG);
     assert_eq!(text(&files, "raft/src/lib.rs"), format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\n"));
     let unknown =
-        generate(workspace.path(), &solved("lab9")).expect_err("the part does not exist").to_string();
+        generate(workspace.path(), &solved_handout("lab9")).expect_err("the part does not exist").to_string();
     assert_eq!(unknown, "unknown part `lab9`; known parts: lab2a, lab2b");
 }
 
@@ -148,7 +148,8 @@ fn the_readme_matches_the_included_parts() {
         ("lab2a", "cargo test -p raft lab2b_01      # fails as expected: nothing is implemented yet\n"),
         ("lab2b", "cargo test -p raft lab2b_01      # passes: this tree contains its solution\n"),
     ] {
-        let readme = text(&generate(workspace.path(), &solved(last)).expect("a good workspace"), "README.md");
+        let readme =
+            text(&generate(workspace.path(), &solved_handout(last)).expect("a good workspace"), "README.md");
         assert!(readme.contains(command) && readme.contains("- Lab 2A (solution included): `"), "{readme}");
         assert!(!readme.contains('@'), "{readme}");
     }
@@ -162,8 +163,8 @@ fn later_parts_have_stubs_but_no_tests() {
         ("raft/tests/labs/scripts/first.script", "a story of 2A"),
         ("raft/tests/labs/scripts/second.script", "a story of 2B"),
     ]);
-    let through = Handout { through: Some("lab2a"), ..Handout::default() };
-    let files = generate(workspace.path(), &through).expect("a good workspace");
+    let partial_handout = Handout { through: Some("lab2a"), ..Handout::default() };
+    let files = generate(workspace.path(), &partial_handout).expect("a good workspace");
     assert_eq!(text(&files, "raft/tests/labs/lab2a.rs"), "// script!(\"first\")\n");
     assert!(files.contains_key("raft/tests/labs/scripts/first.script"));
     assert!(
@@ -278,8 +279,9 @@ fn invalid_markers_and_lists_are_rejected() {
 #[test]
 fn the_list_of_files_is_checked() {
     let parse = |text: &str| StudentFiles::parse(text).expect_err("the list is invalid").to_string();
-    let twice = parse("[[part]]\nlab = \"lab2a\"\nfiles = []\n[[part]]\nlab = \"lab2a\"\nfiles = []\n");
-    assert_eq!(twice, "labs/student-files.toml: duplicate part lab2a: use one table per part");
+    let duplicate_part =
+        parse("[[part]]\nlab = \"lab2a\"\nfiles = []\n[[part]]\nlab = \"lab2a\"\nfiles = []\n");
+    assert_eq!(duplicate_part, "labs/student-files.toml: duplicate part lab2a: use one table per part");
     for path in ["../secret.rs", "/etc/passwd", "raft\\\\src\\\\x.rs"] {
         let message = parse(&format!("[[part]]\nlab = \"lab2a\"\nfiles = [\"{path}\"]\n"));
         assert!(message.ends_with("with `/` as the separator"), "{message}");
@@ -299,7 +301,7 @@ fn links_to_excluded_pages_become_plain_text() {
             "See [the design](../../../ARCHITECTURE.md) or [Raft](https://raft.github.io).",
         ),
     ]);
-    let files = generate(workspace.path(), &solved("lab2a")).expect("a good workspace");
+    let files = generate(workspace.path(), &solved_handout("lab2a")).expect("a good workspace");
     assert_eq!(text(&files, "COMPATIBILITY.md"), "Answers, [start](labs/book/src/start.md).");
     assert_eq!(text(&files, "labs/book/src/start.md"), "See the design or [Raft](https://raft.github.io).");
 }
@@ -307,7 +309,7 @@ fn links_to_excluded_pages_become_plain_text() {
 #[test]
 fn the_readme_names_the_package_of_tests_in_a_subfolder() {
     let root = course_root();
-    let files = generate(root, &solved("lab5")).expect("the course is valid");
+    let files = generate(root, &solved_handout("lab5")).expect("the course is valid");
     assert!(text(&files, "README.md").contains("cargo test -p kvserver lab6a_01"));
     assert!(text(&files, labs::student_files::PROVIDED).ends_with("lab4b\nlab5\n"));
 }
@@ -323,7 +325,7 @@ fn this_workspace_is_valid() {
 #[test]
 fn the_open_style_has_only_the_interface() {
     let root = course_root();
-    let guided = generate(root, &Handout::default()).expect("a good workspace");
+    let guided_starter = generate(root, &Handout::default()).expect("a good workspace");
     let open = Handout { style: Style::Open, ..Handout::default() };
     let files = generate(root, &open).expect("the open style finds what it replaces");
     let list = StudentFiles::parse(&text(&files, "labs/student-files.toml")).expect("a good list");
@@ -335,11 +337,11 @@ fn the_open_style_has_only_the_interface() {
         signatures::interface(&text(files, path)).expect("the file is valid Rust")
     };
     let core = interface(&files, OWN_CORE);
-    assert_eq!(signatures::missing(&core, &interface(&guided, "raft/src/core/guided.rs")), [""; 0]);
+    assert_eq!(signatures::missing(&core, &interface(&guided_starter, "raft/src/core/guided.rs")), [""; 0]);
     let course = StudentFiles::load(root).expect("the list is readable");
     let course = course.files().into_iter().filter(is_core);
     let functions =
-        course.flat_map(|path| regions::find(&text(&guided, path)).expect("the markers are valid"));
+        course.flat_map(|path| regions::find(&text(&guided_starter, path)).expect("the markers are valid"));
     let functions: Vec<String> =
         functions.map(|region| region.function).filter(|name| name.contains('_')).collect();
     assert!(functions.len() > 40, "{functions:?}");
@@ -366,11 +368,13 @@ fn the_workflow_tests_only_implemented_parts() {
             .expect("a starter");
         course.implemented().collect::<Vec<_>>().join(" ")
     };
-    let mut guided = generate(root, &solved("lab2a")).expect("a good workspace");
-    assert!(text(&guided, ".github/workflows/labs.yml").contains("$(cargo labs progress --implemented)"));
-    assert_eq!(implemented(&guided), "");
-    guided.extend(files::read(root, ["raft/wal/src/recover.rs".to_owned()]).expect("the solution"));
-    assert_eq!(implemented(&guided), "lab5");
+    let mut guided_starter = generate(root, &solved_handout("lab2a")).expect("a good workspace");
+    assert!(
+        text(&guided_starter, ".github/workflows/labs.yml").contains("$(cargo labs progress --implemented)")
+    );
+    assert_eq!(implemented(&guided_starter), "");
+    guided_starter.extend(files::read(root, ["raft/wal/src/recover.rs".to_owned()]).expect("the solution"));
+    assert_eq!(implemented(&guided_starter), "lab5");
 
     let mut open = generate(root, &Handout { style: Style::Open, ..Handout::default() }).expect("a starter");
     assert_eq!(implemented(&open), "");

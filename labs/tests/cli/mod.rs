@@ -106,12 +106,12 @@ fn help_is_grouped_and_fits_a_terminal() {
         );
         let help =
             subcommand.clone().bin_name("cargo labs x").max_term_width(80).render_long_help().to_string();
-        let long: Vec<&str> = help.lines().filter(|line| line.chars().count() > 80).collect();
-        assert!(long.is_empty(), "{}: {long:?}", subcommand.get_name());
+        let long_lines: Vec<&str> = help.lines().filter(|line| line.chars().count() > 80).collect();
+        assert!(long_lines.is_empty(), "{}: {long_lines:?}", subcommand.get_name());
     }
     assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
-    let instructors = help.find("For instructors:");
-    assert!(position("hint") < instructors && instructors < position("starter"), "{help}");
+    let instructor_section = help.find("For instructors:");
+    assert!(position("hint") < instructor_section && instructor_section < position("starter"), "{help}");
 }
 
 /// Starters do not contain the package that creates starters.

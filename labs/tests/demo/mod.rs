@@ -20,7 +20,7 @@ fn only_the_faulty_implementation_breaks_the_rule() {
         let story = story(files);
         let faulty = Recording::read(files.faulty, &story, story.ignored_rule.as_deref())
             .expect("the trace matches the script");
-        let broken = faulty.broken.as_ref().expect("a rule is broken");
+        let broken = faulty.broken_rule.as_ref().expect("a rule is broken");
         assert_eq!(broken.violation.rule.id, story.rule, "{}", files.name);
         assert_eq!(faulty.verdicts.failed().count(), 1, "{}: not exactly one broken rule", files.name);
         let correct = Recording::read(files.correct, &story, None).expect("the trace matches the script");
@@ -114,9 +114,9 @@ fn recordings_of_other_scripts_are_rejected() {
         assert!(blames_kit && message.contains(expected), "{message}");
     }
     // A script without its last scene does not match its recordings.
-    let (shorter, _) = figure8.script.rsplit_once("\n\n").expect("scenes");
-    let shorter: &'static str = shorter.to_owned().leak();
-    let message = pages(&StoryFiles { script: shorter, ..figure8 }, false)
+    let (shortened_script, _) = figure8.script.rsplit_once("\n\n").expect("scenes");
+    let shortened_script: &'static str = shortened_script.to_owned().leak();
+    let message = pages(&StoryFiles { script: shortened_script, ..figure8 }, false)
         .expect_err("the demo is invalid")
         .to_string();
     assert!(message.contains("the trace continues after the last line of the script"), "{message}");
@@ -137,16 +137,16 @@ fn demos_refer_to_existing_tests_and_mutants() {
             assert!(!mutants.is_dir() || mutants.join(format!("{id}.toml")).is_file(), "{id}");
         }
     }
-    let mut present: Vec<String> = std::fs::read_dir(root.join("labs/demos"))
+    let mut demos_on_disk: Vec<String> = std::fs::read_dir(root.join("labs/demos"))
         .expect("the stories")
         .map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned())
         .collect();
     let kinds = ["right.jsonl", "script", "wrong.jsonl"];
     let mut expected: Vec<String> =
         STORIES.iter().flat_map(|files| kinds.map(|kind| format!("{}.{kind}", files.name))).collect();
-    present.sort();
+    demos_on_disk.sort();
     expected.sort();
-    assert_eq!(present, expected, "a demo without recordings, or one that is not listed");
+    assert_eq!(demos_on_disk, expected, "a demo without recordings, or one that is not listed");
 }
 
 #[test]

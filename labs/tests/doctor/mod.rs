@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 const GIB: u64 = 1 << 30;
 
 /// Returns the facts for a healthy machine.
-fn healthy() -> Facts {
+fn healthy_facts() -> Facts {
     Facts {
         os: Some("linux"),
         rustc: Some("rustc 1.90.0 (1159e78c4 2025-09-14)".to_owned()),
@@ -55,7 +55,7 @@ fn diagnosis_line(facts: &Facts, name: &str) -> (Health, String) {
 #[test]
 fn a_healthy_machine_is_reported_as_ready() {
     assert_eq!(
-        render(&diagnose(&healthy())),
+        render(&diagnose(&healthy_facts())),
         "\
 rust         ok      rustc 1.90.0 and cargo 1.90.0; the course needs 1.88 or
                      later.
@@ -80,7 +80,7 @@ fn other_systems_get_a_list_of_limitations_and_linux_setup_advice() {
         ("windows", "On Windows", "wsl --install"),
         ("freebsd", "On freebsd", "virtual machine"),
     ] {
-        let facts = Facts { os: Some(os), ..healthy() };
+        let facts = Facts { os: Some(os), ..healthy_facts() };
         let (health, text) = diagnosis_line(&facts, "system");
         assert_eq!((health, diagnose(&facts)[0].name), (Health::Warn, "system"));
         assert!(text.contains(name) && text.contains("infinite loops") && text.contains(remedy), "{text}");
@@ -123,7 +123,7 @@ The labs cannot run here until 2 problems are fixed. 5 warnings.
 #[test]
 fn old_compilers_fail_and_unknown_ones_warn() {
     let diagnose_rustc =
-        |rustc: &str| diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy() }, "rust");
+        |rustc: &str| diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy_facts() }, "rust");
     assert_eq!(diagnose_rustc("rustc 1.88.0 (x)").0, Health::Ok);
     assert_eq!(diagnose_rustc("rustc 2.0.0 (x)").0, Health::Ok);
     assert_eq!(diagnose_rustc("rustc 1.100.0-nightly (x)").0, Health::Ok);
@@ -131,7 +131,7 @@ fn old_compilers_fail_and_unknown_ones_warn() {
     assert_eq!(health, Health::Fail);
     assert!(text.contains("is too old; the course needs 1.88 or later") && text.contains("`rustup update`"));
     assert_eq!(diagnose_rustc("rustc of my own").0, Health::Warn);
-    let cargo = diagnosis_line(&Facts { cargo: None, ..healthy() }, "rust");
+    let cargo = diagnosis_line(&Facts { cargo: None, ..healthy_facts() }, "rust");
     assert_eq!((cargo.0, cargo.1.contains("cargo is not in the PATH")), (Health::Fail, true));
 }
 
@@ -139,33 +139,34 @@ fn old_compilers_fail_and_unknown_ones_warn() {
 fn code_that_is_held_for_review_is_reported_with_its_location() {
     let finding = "raft/src/core/election.rs:3:1: `unsafe` can change any memory".to_owned();
     let (health, text) =
-        diagnosis_line(&Facts { held_for_review: vec![finding.clone()], ..healthy() }, "your code");
+        diagnosis_line(&Facts { held_for_review: vec![finding.clone()], ..healthy_facts() }, "your code");
     assert_eq!((health, text.contains(&finding)), (Health::Warn, true));
 }
 
 #[test]
 fn insufficient_resources_warn_or_fail() {
     let disk =
-        |free| diagnosis_line(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy() }, "disk").0;
+        |free| diagnosis_line(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy_facts() }, "disk").0;
     assert_eq!([disk(5 * GIB), disk(GIB), disk(GIB / 4)], [Health::Ok, Health::Warn, Health::Fail]);
     let memory = |available| Some(Memory { total: 4 * GIB, available });
-    let memory = |available| diagnosis_line(&Facts { memory: memory(available), ..healthy() }, "memory");
+    let memory =
+        |available| diagnosis_line(&Facts { memory: memory(available), ..healthy_facts() }, "memory");
     assert_eq!(memory(3 * GIB).0, Health::Ok);
     assert!(memory(GIB).1.starts_with("1.0 GiB of 4.0 GiB available: the first build may be very slow"));
-    assert_eq!(diagnosis_line(&Facts { cores: Some(1), ..healthy() }, "processors").0, Health::Warn);
-    let narrow = Some(Terminal { columns: Some(60), colors: false });
-    let (health, text) = diagnosis_line(&Facts { terminal: narrow, ..healthy() }, "terminal");
+    assert_eq!(diagnosis_line(&Facts { cores: Some(1), ..healthy_facts() }, "processors").0, Health::Warn);
+    let narrow_terminal = Some(Terminal { columns: Some(60), colors: false });
+    let (health, text) = diagnosis_line(&Facts { terminal: narrow_terminal, ..healthy_facts() }, "terminal");
     assert!(health == Health::Warn && text.contains("60 columns, without colours"), "{text}");
-    let broken = Facts { location: Location::BrokenCourse("it names no part".to_owned()), ..healthy() };
+    let broken = Facts { location: Location::BrokenCourse("it names no part".to_owned()), ..healthy_facts() };
     assert_eq!(diagnosis_line(&broken, "course").0, Health::Fail);
-    let other_workspace = Facts { location: Location::OtherWorkspace, ..healthy() };
+    let other_workspace = Facts { location: Location::OtherWorkspace, ..healthy_facts() };
     assert_eq!(diagnosis_line(&other_workspace, "course").0, Health::Fail);
 }
 
 #[test]
 fn flags_are_rated_by_their_effect() {
     let build = |name: &str, value: &str| {
-        diagnosis_line(&Facts { settings: vec![setting(name, value)], ..healthy() }, "build")
+        diagnosis_line(&Facts { settings: vec![setting(name, value)], ..healthy_facts() }, "build")
     };
     for value in ["-C panic=abort", "-Cpanic=abort", "--codegen panic=abort -g"] {
         assert_eq!(build("RUSTFLAGS", value).0, Health::Fail, "{value}");
@@ -181,7 +182,7 @@ fn flags_are_rated_by_their_effect() {
     assert!(health == Health::Warn && text.contains("unset CARGO_BUILD_TARGET"), "{text}");
     let file = Some(PathBuf::from("course/.cargo/config.toml"));
     let setting = Setting { file, ..setting("build.rustflags", "-C panic=abort") };
-    let (_, text) = diagnosis_line(&Facts { settings: vec![setting], ..healthy() }, "build");
+    let (_, text) = diagnosis_line(&Facts { settings: vec![setting], ..healthy_facts() }, "build");
     assert!(text.contains("in course/.cargo/config.toml"));
     assert!(text.ends_with("remove build.rustflags from that file."));
 }
@@ -193,7 +194,7 @@ fn missing_guarantees_are_listed() {
     let json = Line::Guarantee(line.clone()).to_json();
     assert!(json.starts_with("{\"type\":\"guarantee\",\"protected\":false,"), "{json}");
     let (health, text) =
-        diagnosis_line(&Facts { guarantee: Guarantee::Known(line), ..healthy() }, "guarantee");
+        diagnosis_line(&Facts { guarantee: Guarantee::Known(line), ..healthy_facts() }, "guarantee");
     assert_eq!(health, Health::Warn);
     assert!(
         text.ends_with(
@@ -203,7 +204,7 @@ fn missing_guarantees_are_listed() {
     );
     let no_response = |fresh| Guarantee::NoResponse { fresh };
     for unknown in [Guarantee::NotBuilt, Guarantee::BuildFailed, no_response(true), no_response(false)] {
-        let facts = Facts { guarantee: unknown, ..healthy() };
+        let facts = Facts { guarantee: unknown, ..healthy_facts() };
         let (health, text) = diagnosis_line(&facts, "guarantee");
         assert!(health == Health::Warn && text.starts_with("Unknown: "), "{text}");
         // After a build, the remedy must not suggest building again.

@@ -61,15 +61,15 @@ fn hints_are_complete_and_up_to_date() {
         let names_of =
             |hints: &[Hints]| hints.iter().map(|hints| hints.name.clone()).collect::<BTreeSet<_>>();
         let assert_complete = |kind: &str, hints: &[Hints], expected: BTreeSet<String>| {
-            let hinted = names_of(hints);
-            let missing: Vec<&String> = expected.difference(&hinted).collect();
-            let stale: Vec<&String> = hinted.difference(&expected).collect();
+            let hinted_names = names_of(hints);
+            let missing: Vec<&String> = expected.difference(&hinted_names).collect();
+            let stale_hints: Vec<&String> = hinted_names.difference(&expected).collect();
             let file = format!("{}/{}.toml", hint_files::FOLDER, part.lab);
             assert!(
-                missing.is_empty() && stale.is_empty(),
-                "{file}: {kind} without hints: {missing:?}; outdated hints: {stale:?}"
+                missing.is_empty() && stale_hints.is_empty(),
+                "{file}: {kind} without hints: {missing:?}; outdated hints: {stale_hints:?}"
             );
-            assert_eq!(hinted.len(), hints.len(), "{file} has duplicate hints");
+            assert_eq!(hinted_names.len(), hints.len(), "{file} has duplicate hints");
         };
         assert_complete("functions", &chapter.functions, functions.collect());
         let prefix = format!("{}_", part.lab);
@@ -100,16 +100,20 @@ fn functions_come_in_the_order_of_the_books_steps() {
         let Ok(book) = fs::read_to_string(root.join(format!("labs/book/src/{}.md", part.lab))) else {
             continue;
         };
-        let hinted = hint_files::read_part_hints(&root, &part.lab).expect("hints").functions;
-        let hinted: Vec<&str> = hinted.iter().map(|hints| hints.name.as_str()).collect();
-        let mut mentioned: Vec<&str> = Vec::new();
+        let hinted_names = hint_files::read_part_hints(&root, &part.lab).expect("hints").functions;
+        let hinted_names: Vec<&str> = hinted_names.iter().map(|hints| hints.name.as_str()).collect();
+        let mut mentioned_names: Vec<&str> = Vec::new();
         for step in steps(&book) {
             // A step can revisit a function, even one from an earlier part.
-            if hinted.contains(&step) && !mentioned.contains(&step) {
-                mentioned.push(step);
+            if hinted_names.contains(&step) && !mentioned_names.contains(&step) {
+                mentioned_names.push(step);
             }
         }
-        assert_eq!(hinted, mentioned, "{}: the hints are not in the order of the chapter's steps", part.lab);
+        assert_eq!(
+            hinted_names, mentioned_names,
+            "{}: the hints are not in the order of the chapter's steps",
+            part.lab
+        );
     }
 }
 

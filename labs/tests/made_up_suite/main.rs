@@ -24,7 +24,7 @@ use tempfile::TempDir;
 fn main() -> ExitCode {
     match std::env::var("RAFTLAB_SUITE").as_deref() {
         #[cfg(unix)]
-        Ok("slow") => return scenario::main(&watch::slow(), Vec::new()),
+        Ok("slow") => return scenario::main(&watch::slow_scenarios(), Vec::new()),
         Ok(_) => return scenario::main(&suite::scenarios(), Vec::new()),
         Err(_) => {}
     }

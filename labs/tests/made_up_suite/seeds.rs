@@ -80,9 +80,9 @@ fn failures_are_grouped_and_shrunk() {
     let [rule, expectation] = &report.groups[..] else {
         panic!("not exactly two causes: {:?}", report.groups)
     };
-    let odd: Vec<u64> = (0..60).filter(|seed| seed % 2 == 1).collect();
+    let odd_seeds: Vec<u64> = (0..60).filter(|seed| seed % 2 == 1).collect();
     let multiples_of_3: Vec<u64> = (0..60).filter(|seed| seed % 3 == 0).collect();
-    assert_eq!((rule.cause.as_str(), &rule.seeds["lab2c_01_troubled"]), ("E1", &odd));
+    assert_eq!((rule.cause.as_str(), &rule.seeds["lab2c_01_troubled"]), ("E1", &odd_seeds));
     assert_eq!(rule.replay(), format!("cargo labs replay lab2c_01_troubled {}", rule.seed));
     assert_eq!((expectation.runs, &expectation.seeds["lab2c_02_expects_trouble"]), (20, &multiples_of_3));
     let faults = [rule, expectation].map(|group| {
@@ -102,10 +102,10 @@ fn failures_are_grouped_and_shrunk() {
 }
 
 fn a_killed_command_can_be_resumed() {
-    let killed = directory();
-    let uninterrupted = directory();
-    let progress = killed.path().join("progress.jsonl");
-    let mut command = command(&["soak", "lab2a", "--dir", path_text(killed.path())]);
+    let killed_dir = directory();
+    let uninterrupted_dir = directory();
+    let progress = killed_dir.path().join("progress.jsonl");
+    let mut command = command(&["soak", "lab2a", "--dir", path_text(killed_dir.path())]);
     let mut running = command.stderr(Stdio::null()).spawn().expect("the command starts");
     let lines = || fs::read_to_string(&progress).map_or(0, |text| text.lines().count());
     let deadline = std::time::Instant::now() + testkit::TIMEOUT;
@@ -116,36 +116,36 @@ fn a_killed_command_can_be_resumed() {
     }
     running.kill().expect("the command is running");
     running.wait().expect("a child");
-    assert!(!killed.path().join("report.json").exists(), "there is a report on unfinished runs");
+    assert!(!killed_dir.path().join("report.json").exists(), "there is a report on unfinished runs");
     // Simulates a kill in the middle of a write.
-    let mut torn = fs::read(&progress).expect("progress");
-    torn.extend(b"{\"scenario\":\"lab2a_01_ste");
-    fs::write(&progress, torn).expect("it can be written");
-    let (code, _, stderr) = run(&["soak", "lab2a"], killed.path());
+    let mut torn_progress = fs::read(&progress).expect("progress");
+    torn_progress.extend(b"{\"scenario\":\"lab2a_01_ste");
+    fs::write(&progress, torn_progress).expect("it can be written");
+    let (code, _, stderr) = run(&["soak", "lab2a"], killed_dir.path());
     assert!(code == Some(1) && stderr.starts_with("Resuming after "), "{stderr}");
-    run(&["soak", "lab2a"], uninterrupted.path());
-    assert_eq!(soak_report(killed.path()), soak_report(uninterrupted.path()));
-    assert_eq!(soak_report(killed.path()).failures[0].failures.seeds, seeds_with_bug());
+    run(&["soak", "lab2a"], uninterrupted_dir.path());
+    assert_eq!(soak_report(killed_dir.path()), soak_report(uninterrupted_dir.path()));
+    assert_eq!(soak_report(killed_dir.path()).failures[0].failures.seeds, seeds_with_bug());
     // Running `stress` on the same programs reuses the saved runs.
-    let (code, _, stderr) = run(&["stress", "lab2a", "--seeds", "10000"], killed.path());
+    let (code, _, stderr) = run(&["stress", "lab2a", "--seeds", "10000"], killed_dir.path());
     assert!(code == Some(1) && stderr.starts_with("All 20,001 runs are already done."), "{stderr}");
 }
 
 fn the_number_of_seeds_can_change() {
-    let grown = directory();
-    let uninterrupted = directory();
-    let (code, _, stderr) = run(&["soak", "lab2a", "lab2b", "--seeds", "60"], grown.path());
+    let extended_dir = directory();
+    let uninterrupted_dir = directory();
+    let (code, _, stderr) = run(&["soak", "lab2a", "lab2b", "--seeds", "60"], extended_dir.path());
     assert_eq!(code, Some(0), "{stderr}");
-    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "400"], grown.path());
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "400"], extended_dir.path());
     assert!(code == Some(1) && stderr.starts_with("Resuming after 121 of 801 runs."), "{stderr}");
-    run(&["soak", "lab2a", "--seeds", "400"], uninterrupted.path());
-    assert_eq!(soak_report(grown.path()), soak_report(uninterrupted.path()));
-    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100"], grown.path());
+    run(&["soak", "lab2a", "--seeds", "400"], uninterrupted_dir.path());
+    assert_eq!(soak_report(extended_dir.path()), soak_report(uninterrupted_dir.path()));
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100"], extended_dir.path());
     assert!(code == Some(1) && stderr.starts_with("All 201 runs are already done."), "{stderr}");
-    assert_eq!(soak_report(grown.path()), soak_report(uninterrupted.path()));
-    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100", "--fresh"], grown.path());
+    assert_eq!(soak_report(extended_dir.path()), soak_report(uninterrupted_dir.path()));
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100", "--fresh"], extended_dir.path());
     assert!(code == Some(0) && stderr.starts_with("Starting 201 runs. "), "{stderr}");
-    assert_eq!(soak_report(grown.path()).runs, 201);
+    assert_eq!(soak_report(extended_dir.path()).runs, 201);
 }
 
 /// Returns the first line that is too long for a terminal. Paths and commands are not wrapped.
@@ -158,7 +158,7 @@ fn soak_prints_its_report() {
     let (_, stdout, stderr) = run(&["soak", "lab2a_02", "lab2a_03", "--seeds", "4000"], folder.path());
     assert!(stderr.contains("\nlab2a_02_one_in_a_thousand, seed 171, failed: E1\n"), "{stderr}");
     assert_eq!(first_overlong_line(&stdout), None);
-    let masked = stdout.lines().map(|line| match line.split_whitespace().next() {
+    let masked_lines = stdout.lines().map(|line| match line.split_whitespace().next() {
         Some(word @ ("took" | "build" | "report")) => format!("  {word}"),
         _ => line.to_owned(),
     });
@@ -180,7 +180,7 @@ fn soak_prints_its_report() {
   never met   C1 C2 D1 E2–E10 G1–G6 K1–K7 L1–L12 M1–M4 S2 T2 T3
   build
   report";
-    assert_eq!(masked.collect::<Vec<_>>().join("\n"), expected);
+    assert_eq!(masked_lines.collect::<Vec<_>>().join("\n"), expected);
 }
 
 fn stress_prints_its_report() {
@@ -250,9 +250,9 @@ fn mismatched_progress_is_rejected() {
     assert_rejected(&["--from", "7"], "starts with seed 0, not 7: choose another");
     let original = fs::read_to_string(&progress).expect("progress");
     let batch = original.lines().nth(1).expect("a piece");
-    let twice = original.replacen(batch, &[batch, batch].join("\n"), 1);
+    let duplicate_batch = original.replacen(batch, &[batch, batch].join("\n"), 1);
     let broken = original.replacen(batch, &batch[..batch.len() / 2], 1);
-    for (text, number) in [(twice, 3), (broken, 2)] {
+    for (text, number) in [(duplicate_batch, 3), (broken, 2)] {
         fs::write(&progress, text).expect("it can be written");
         assert_rejected(&[], &format!("error: line {number} of "));
     }

@@ -12,7 +12,7 @@ fn scenario(name: &'static str, seeded: bool, run: fn(u64) -> Run) -> Scenario {
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let steady: fn(u64) -> Run = |seed| elected("steady", seed, 1);
+    let steady: fn(u64) -> Run = |seed| run_election("steady", seed, 1);
     vec![
         scenario("lab2a_01_steady", true, steady),
         scenario("lab2a_02_one_in_a_thousand", true, one_in_a_thousand),
@@ -32,7 +32,7 @@ pub(crate) fn has_bug(seed: u64) -> bool {
 /// The bug: the server starts the same term twice.
 fn one_in_a_thousand(seed: u64) -> Run {
     let second_term = if has_bug(seed) { 1 } else { 2 };
-    elected("one_in_a_thousand", seed, second_term)
+    run_election("one_in_a_thousand", seed, second_term)
 }
 
 fn dies(seed: u64) -> Run {
@@ -40,11 +40,11 @@ fn dies(seed: u64) -> Run {
         // The harness would intercept an exit on the run's own thread.
         std::thread::scope(|scope| drop(scope.spawn(|| std::process::exit(3))));
     }
-    elected("dies", seed, 2)
+    run_election("dies", seed, 2)
 }
 
 /// Runs a server s1 that starts term 1 and then, if it differs, term `second_term`.
-fn elected(name: &str, seed: u64, second_term: Term) -> Run {
+fn run_election(name: &str, seed: u64, second_term: Term) -> Run {
     let header = crate::troubled::setting(name, seed, &[S1]).header;
     let state = |term, role| {
         let voted_for = (term > 0).then_some(S1);

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 tests![a_save_triggers_a_build_and_a_run, a_save_aborts_the_current_run, results_are_saved];
 
 /// A suite whose only test exceeds every timeout until the file `fast` exists.
-pub(crate) fn slow() -> Vec<scenario::Scenario> {
+pub(crate) fn slow_scenarios() -> Vec<scenario::Scenario> {
     let run = |seed| {
         let root = std::env::var("FAKE_ROOT").expect("set by the parent process");
         // Checked before `started` is written, so that only the next run can be fast.
@@ -91,7 +91,7 @@ impl Watch {
     }
 
     /// Returns the output up to the first line that starts with `prefix`.
-    fn until(&self, prefix: &str) -> String {
+    fn read_until(&self, prefix: &str) -> String {
         let mut output = String::new();
         loop {
             let line = self.lines.recv_timeout(TIMEOUT);
@@ -116,14 +116,14 @@ impl Drop for Watch {
 fn a_save_triggers_a_build_and_a_run() {
     let folder = workspace();
     let watch = Watch::start(folder.path(), "all");
-    let output = watch.until("The code does not compile");
+    let output = watch.read_until("The code does not compile");
     assert!(output.starts_with("Watching lab2a.") && output.contains("\nerror: it is broken\n"), "{output}");
     fs::write(folder.path().join("src/a.rs"), "fn vote() {}\n").expect("a file");
-    let output = watch.until("  cargo labs progress");
+    let output = watch.read_until("  cargo labs progress");
     assert!(output.contains("\nSaved: src/a.rs\n\nlab2a: 3 of 3 tests pass.\n"), "{output}");
     // A save without a relevant change also triggers a run.
     fs::write(folder.path().join("src/a.rs"), "fn vote() {} // written\n").expect("a file");
-    let output = watch.until("  cargo labs progress");
+    let output = watch.read_until("  cargo labs progress");
     assert!(
         output.contains("\nNo change: the same tests pass and fail as before.\nlab2a: 3 of 3 tests pass.\n"),
         "{output}"
@@ -141,7 +141,7 @@ fn a_save_aborts_the_current_run() {
     }
     fs::write(folder.path().join("fast"), "").expect("a file");
     fs::write(folder.path().join("src/a.rs"), "fn vote() {} // again\n").expect("a file");
-    let output = watch.until("  cargo labs progress");
+    let output = watch.read_until("  cargo labs progress");
     assert!(output.contains("\nSaved: src/a.rs\n\nlab2a: 1 of 1 tests pass.\n"), "{output}");
 }
 

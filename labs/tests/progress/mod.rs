@@ -41,13 +41,13 @@ fn a_stub_is_found_in_code_that_does_not_compile() {
 /// Returns a part that has `functions` functions, the first `written` of them implemented, and the given test results.
 fn part(lab: &str, written: usize, functions: usize, results: &[Outcome]) -> PartProgress {
     let function =
-        |index| Function { name: format!("{lab}_f{index}"), location: None, written: index < written };
+        |index| Function { name: format!("{lab}_f{index}"), location: None, is_implemented: index < written };
     let test = |(index, result): (usize, &Outcome)| Test {
         name: format!("{lab}_0{index}_test"),
         sentence: None,
         points: Some(5),
         result: *result,
-        edited: *result != Outcome::Unknown,
+        is_stale: *result != Outcome::Unknown,
     };
     let tests = results.iter().enumerate().map(test).collect();
     let functions = (0..functions).map(function).collect();
@@ -78,25 +78,25 @@ fn stubs_earn_no_points_from_the_results_of_other_code() {
 #[test]
 fn the_next_task_follows_the_students_progress() {
     use Outcome::{Failed, Passed, Unknown};
-    let fresh = |lab| part(lab, 0, 3, &[Unknown, Unknown]);
+    let unstarted_part = |lab| part(lab, 0, 3, &[Unknown, Unknown]);
     let done = |lab| part(lab, 3, 3, &[Passed, Passed]);
-    assert_eq!(next(&[fresh("lab1"), fresh("lab2a")]), "write lab1_f0");
+    assert_eq!(next(&[unstarted_part("lab1"), unstarted_part("lab2a")]), "write lab1_f0");
     // A student who starts with lab 2 continues there.
     let in_progress = part("lab2a", 1, 3, &[Failed(0), Unknown]);
-    assert_eq!(next(&[fresh("lab1"), in_progress, fresh("lab2b")]), "write lab2a_f1");
-    assert_eq!(next(&[fresh("lab1"), done("lab2a"), fresh("lab2b")]), "write lab2b_f0");
-    assert_eq!(next(&[fresh("lab1"), done("lab2a")]), "write lab1_f0");
+    assert_eq!(next(&[unstarted_part("lab1"), in_progress, unstarted_part("lab2b")]), "write lab2a_f1");
+    assert_eq!(next(&[unstarted_part("lab1"), done("lab2a"), unstarted_part("lab2b")]), "write lab2b_f0");
+    assert_eq!(next(&[unstarted_part("lab1"), done("lab2a")]), "write lab1_f0");
     let failing = part("lab2a", 3, 3, &[Passed, Failed(4)]);
-    assert_eq!(next(&[done("lab1"), failing, fresh("lab2b")]), "fix lab2a_01_test");
-    let half_run = part("lab2a", 3, 3, &[Passed, Unknown]);
-    assert_eq!(next(&[half_run, fresh("lab2b")]), "run lab2a");
+    assert_eq!(next(&[done("lab1"), failing, unstarted_part("lab2b")]), "fix lab2a_01_test");
+    let partly_tested = part("lab2a", 3, 3, &[Passed, Unknown]);
+    assert_eq!(next(&[partly_tested, unstarted_part("lab2b")]), "run lab2a");
     // A part that was handed out with its solution does not have to be run first.
-    let solved = part("lab1", 3, 3, &[Unknown]);
-    assert_eq!(next(&[solved.clone(), fresh("lab2a")]), "write lab2a_f0");
-    assert_eq!(next(&[solved, done("lab2a")]), "run lab1");
+    let solved_part = part("lab1", 3, 3, &[Unknown]);
+    assert_eq!(next(&[solved_part.clone(), unstarted_part("lab2a")]), "write lab2a_f0");
+    assert_eq!(next(&[solved_part, done("lab2a")]), "run lab1");
     assert_eq!(next(&[done("lab1")]), "done");
-    let provided = |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
-    let earlier = [provided("lab1", &[Passed, Unknown]), provided("lab4a", &[Unknown])];
+    let provided_part = |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
+    let earlier = [provided_part("lab1", &[Passed, Unknown]), provided_part("lab4a", &[Unknown])];
     assert_eq!(next(&[&earlier[..], &[part("lab6a", 3, 3, &[Unknown])]].concat()), "run lab6a");
     assert_eq!(next(&[&earlier[..], &[done("lab6a")]].concat()), "done");
 }
@@ -130,9 +130,9 @@ Next: write lab2a_f2 for lab2a.
 
 #[test]
 fn unknown_points_are_reported_as_unknown() {
-    let mut unbuilt = part("lab1", 0, 1, &[Outcome::Unknown]);
-    unbuilt.tests[0].points = None;
-    let report = render(&Course { parts: vec![unbuilt] });
+    let mut unbuilt_part = part("lab1", 0, 1, &[Outcome::Unknown]);
+    unbuilt_part.tests[0].points = None;
+    let report = render(&Course { parts: vec![unbuilt_part] });
     assert!(report.contains("lab1               0 of 1             0 of 1       unknown\n"), "{report}");
     assert!(report.contains("`cargo labs run`") && !report.contains("\nall "), "{report}");
 }

@@ -22,7 +22,8 @@ fn program() -> &'static Path {
 }
 
 /// Waits until a step has been played.
-const PLAYED: &str = "(async () => { while (isBusy) await new Promise((done) => setTimeout(done, 2)); })()";
+const WAIT_UNTIL_IDLE: &str =
+    "(async () => { while (isBusy) await new Promise((done) => setTimeout(done, 2)); })()";
 
 struct Step {
     child: Child,
@@ -54,7 +55,7 @@ impl Drop for Step {
 /// Clicks the element for a step, and waits until the step has been played.
 fn click(browser: &mut Browser, step: &str) {
     browser.press(&format!("[data-key=\"{step}\"]"));
-    browser.eval(PLAYED);
+    browser.eval(WAIT_UNTIL_IDLE);
 }
 
 fn select_part(browser: &mut Browser, index: u32) {
@@ -95,13 +96,13 @@ pub(crate) fn an_election_can_be_played_and_explained() {
     click(&mut browser, "crash s1 keep=0");
     assert!(browser.text("[aria-label=s1]").contains("is down"));
     browser.press("#undo");
-    browser.eval(PLAYED);
+    browser.eval(WAIT_UNTIL_IDLE);
     assert_eq!(browser.eval("session.steps.length"), steps);
     assert!(browser.text(s1).contains("leader"));
     // Even though disk writes take time, the page finds the step for each event in the violation.
     browser.eval("act('expect s1 role=follower')");
-    let shown = browser.text("#should");
-    assert!(shown.contains(&format!("(step {steps})")), "{shown}");
+    let shown_text = browser.text("#should");
+    assert!(shown_text.contains(&format!("(step {steps})")), "{shown_text}");
 }
 
 pub(crate) fn an_impossible_step_is_explained_and_not_added() {
@@ -171,20 +172,20 @@ pub(crate) fn the_next_step_answers_a_question() {
     fs::write(file.path(), json!([question, question]).to_string()).expect("the file can be written");
     let step = Step::start(&["--questions", &file.path().display().to_string()]);
     browser.open(&step.url);
-    browser.eval(PLAYED);
+    browser.eval(WAIT_UNTIL_IDLE);
     // The page shows the moment before the answer, and no later steps.
     assert_eq!(browser.eval("session.steps").to_string(), r#"["timeout s1"]"#);
     assert!(browser.text("#quiz").contains("Question 1 of 2"), "{}", browser.text("#quiz"));
     browser.press("#quiz button:nth-of-type(2)");
-    browser.eval(PLAYED);
+    browser.eval(WAIT_UNTIL_IDLE);
     let text = browser.text("#quiz");
     assert!(text.contains("Incorrect. Your choice would be right if it had voted."), "{text}");
     assert!(text.contains("<b>no</b>"), "{text}");
     assert_eq!(browser.eval("session.steps.length"), 2);
     browser.press("#quiz button:last-child");
-    browser.eval(PLAYED);
+    browser.eval(WAIT_UNTIL_IDLE);
     browser.press("#quiz button:nth-of-type(1)");
-    browser.eval(PLAYED);
+    browser.eval(WAIT_UNTIL_IDLE);
     browser.press("#quiz button:last-child");
     assert!(browser.text("#quiz").contains("Correct: 1 of 2"), "{}", browser.text("#quiz"));
 }
@@ -194,7 +195,7 @@ fn play(browser: &mut Browser, until: u32) -> String {
     browser.press("#play");
     let steps = browser.eval(&format!(
         "(async () => {{ while (playing && session.at < {until}) await new Promise((done) => setTimeout(done, 2)); stopPlaying();
-            await {PLAYED}; return session.steps.slice(0, {until}).join('\\n'); }})()"
+            await {WAIT_UNTIL_IDLE}; return session.steps.slice(0, {until}).join('\\n'); }})()"
     ));
     steps.as_str().unwrap_or_default().to_owned()
 }
@@ -206,9 +207,9 @@ pub(crate) fn automatic_play_has_the_selected_faults_and_is_reproducible() {
 
     browser.eval("byId('speed').max = 1e6; byId('speed').value = 1e6");
     select_part(&mut browser, 2);
-    let quiet = play(&mut browser, 60);
+    let fault_free_script = play(&mut browser, 60);
     let is_fault = |line: &str| ["drop", "cut", "crash"].iter().any(|verb| line.starts_with(verb));
-    assert!(!quiet.lines().any(is_fault), "{quiet}");
+    assert!(!fault_free_script.lines().any(is_fault), "{fault_free_script}");
     browser.eval("for (const fault of ['losses', 'cuts', 'crashes']) byId(fault).checked = true;");
     select_part(&mut browser, 2);
     // Pausing, taking other steps and undoing them does not change the run.

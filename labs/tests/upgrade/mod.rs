@@ -45,40 +45,46 @@ pub(crate) fn upgrades_change_only_kit_files() {
     let local = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
     let new =
         starter(LIST, &[], &[("a.rs", "better stub"), ("kit.rs", "2"), ("tests.rs", "2"), ("more.rs", "1")]);
-    let planned = plan(&local, &new, &[]).expect("no solution was requested");
-    assert_eq!(changes(&planned), ["gone.rs: -", "kit.rs: 2", "more.rs: 1", "tests.rs: 2"]);
-    assert_eq!((planned.replaced, planned.edited), (vec!["tests.rs".to_owned()], vec![]));
+    let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
+    assert_eq!(changes(&upgrade_plan), ["gone.rs: -", "kit.rs: 2", "more.rs: 1", "tests.rs: 2"]);
+    assert_eq!((upgrade_plan.replaced_files, upgrade_plan.kept_edits), (vec!["tests.rs".to_owned()], vec![]));
     // The student has not edited the stub, so it is replaced by the new one.
-    let planned = plan(&old, &new, &[]).expect("no solution was requested");
-    assert!(changes(&planned).contains(&"a.rs: better stub".to_owned()), "{planned:?}");
+    let upgrade_plan = plan(&old, &new, &[]).expect("no solution was requested");
+    assert!(changes(&upgrade_plan).contains(&"a.rs: better stub".to_owned()), "{upgrade_plan:?}");
 }
 
 pub(crate) fn a_second_upgrade_changes_nothing() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1")]);
     let mut local = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);
     let new = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "2"), ("tests.rs", "1")]);
-    let planned = plan(&local, &new, &[]).expect("no solution was requested");
+    let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
     // The new kit did not change this file, so the student's version is kept, with a note.
-    assert_eq!(changes(&planned), ["kit.rs: 2"]);
-    assert_eq!(planned.edited, ["tests.rs"]);
-    for (path, text) in planned.changes {
+    assert_eq!(changes(&upgrade_plan), ["kit.rs: 2"]);
+    assert_eq!(upgrade_plan.kept_edits, ["tests.rs"]);
+    for (path, text) in upgrade_plan.changes {
         local.files.insert(path, text.expect("no file is deleted"));
     }
     let local = Starter::from_files(local.files).expect("still a valid starter");
     let second_plan = plan(&local, &new, &[]).expect("no solution was requested");
-    assert!(second_plan.changes.is_empty() && second_plan.edited == ["tests.rs"], "{second_plan:?}");
+    assert!(second_plan.changes.is_empty() && second_plan.kept_edits == ["tests.rs"], "{second_plan:?}");
 }
 
 pub(crate) fn solutions_replace_files_only_on_request() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("b.rs", "stub")]);
     let new = starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
     for local in [old.clone(), with_edits(&old, &[("a.rs", "mine")])] {
-        let planned = plan(&local, &new, &[]).expect("no solution was requested");
-        assert_eq!(changes(&planned)[0], "b.rs: better stub");
-        assert_eq!((planned.solutions, planned.parts), (vec!["lab2a".to_owned()], vec!["lab2b".to_owned()]));
-        let planned = plan(&local, &new, &["lab2a".to_owned()]).expect("the solution is available");
-        assert!(changes(&planned).contains(&"a.rs: solution".to_owned()) && planned.taken == ["a.rs"]);
-        assert!(planned.solutions.is_empty());
+        let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
+        assert_eq!(changes(&upgrade_plan)[0], "b.rs: better stub");
+        assert_eq!(
+            (upgrade_plan.solutions, upgrade_plan.parts),
+            (vec!["lab2a".to_owned()], vec!["lab2b".to_owned()])
+        );
+        let upgrade_plan = plan(&local, &new, &["lab2a".to_owned()]).expect("the solution is available");
+        assert!(
+            changes(&upgrade_plan).contains(&"a.rs: solution".to_owned())
+                && upgrade_plan.adopted_solutions == ["a.rs"]
+        );
+        assert!(upgrade_plan.solutions.is_empty());
     }
     let error_for = |lab: &str| {
         plan(&old, &new, &[lab.to_owned()]).expect_err("the solution is not available").to_string()
@@ -92,9 +98,9 @@ pub(crate) fn missing_functions_are_reported() {
     let old = starter(LIST, &[], &[("a.rs", "pub fn vote() {}")]);
     let local = with_edits(&old, &[("a.rs", "pub fn vote() { mine() }")]);
     let new = starter(LIST, &[], &[("a.rs", "pub fn vote(term: u64) {}")]);
-    let planned = plan(&local, &new, &[]).expect("no solution was requested");
+    let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
     let expected = ["`vote` must be declared as `pub fn vote(term: u64)`, but is `pub fn vote()`"];
-    assert_eq!(planned.missing_items["a.rs"], expected);
+    assert_eq!(upgrade_plan.missing_items["a.rs"], expected);
 }
 
 /// Returns the exit code, standard output and standard error.
@@ -119,17 +125,17 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     testkit::program("git");
     let parent = tempfile::tempdir().expect("a directory");
     let student = parent.path().join("mine");
-    let newer = parent.path().join("newer");
+    let new_starter = parent.path().join("newer");
     let old = [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("kit.rs", "1"), ("old/tests.rs", "1")];
     let new = [("Cargo.toml", "[workspace]\n"), ("a.rs", "solution"), ("b.rs", "stub"), ("kit.rs", "2")];
     files::write(&starter(LIST, &[], &old).files, &student).expect("files");
-    files::write(&starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &new).files, &newer).expect("files");
+    files::write(&starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &new).files, &new_starter).expect("files");
     let git = Git::at(&student).as_kit();
     for command in [&["init", "--quiet"][..], &["add", "--all"], &["commit", "--quiet", "-m", "the starter"]]
     {
         git.run(command).expect("a repository");
     }
-    let newer = newer.to_str().expect("the path is UTF-8");
+    let new_starter = new_starter.to_str().expect("the path is UTF-8");
 
     write(&student, "a.rs", "mine");
     write(parent.path(), "Cargo.toml", "[workspace]\n");
@@ -138,13 +144,13 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
 
     // Uncommitted changes are never replaced.
     write(&student, "kit.rs", "my own");
-    let (code, _, stderr) = labs(&student, &["upgrade", newer]);
+    let (code, _, stderr) = labs(&student, &["upgrade", new_starter]);
     assert!(code == Some(2) && stderr.contains("uncommitted changes (kit.rs)"), "{stderr}");
     assert_eq!(read(&student, "kit.rs"), "my own");
 
     git.run(&["commit", "--quiet", "--all", "-m", "my work"]).expect("a commit");
     write(&student, "a.rs", "mine, and better");
-    let (code, stdout, stderr) = labs(&student, &["upgrade", newer]);
+    let (code, stdout, stderr) = labs(&student, &["upgrade", new_starter]);
     assert!(code == Some(0) && stderr.is_empty(), "{stdout}{stderr}");
     for part in ["New part lab2b: b.rs.", "git restore --source ", "The solution to lab2a is available."] {
         assert!(stdout.contains(part), "{part}: {stdout}");
@@ -156,7 +162,7 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     assert!(!student.join("old").exists(), "a file that the new kit removed still exists");
     assert_eq!(git.run(&["show", "HEAD~1:kit.rs"]).expect("git runs"), "my own");
 
-    let (code, stdout, _) = labs(&student, &["upgrade", newer]);
+    let (code, stdout, _) = labs(&student, &["upgrade", new_starter]);
     assert!(code == Some(0), "{stdout}");
     assert!(stdout.starts_with("This tree is already up to date: nothing was changed."), "{stdout}");
 }

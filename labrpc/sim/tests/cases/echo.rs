@@ -17,12 +17,12 @@ pub(crate) trait Echo {
 #[derive(Clone)]
 struct EchoServer {
     host: Rc<dyn Host>,
-    handled: Rc<Cell<u64>>,
+    handled_count: Rc<Cell<u64>>,
 }
 
 impl Echo for EchoServer {
     async fn echo(self, _: tarpc::context::Context, text: String, ms: u64) -> String {
-        self.handled.set(self.handled.get() + 1);
+        self.handled_count.set(self.handled_count.get() + 1);
         self.host.sleep_until(self.host.now() + Duration::from_millis(ms)).await;
         if text == "write" {
             self.host.disk().write(text.as_bytes());
@@ -42,12 +42,12 @@ pub(crate) fn echo_world(sim: &Sim) -> Rc<Cell<u64>> {
 }
 
 pub(crate) fn serve(sim: &Sim, server: Server) -> Rc<Cell<u64>> {
-    let handled = Rc::new(Cell::new(0));
+    let handled_count = Rc::new(Cell::new(0));
     let host = sim.start(server.into());
-    let service = EchoServer { host, handled: handled.clone() };
+    let service = EchoServer { host, handled_count: handled_count.clone() };
     let handler = ServiceHandler::new(server.into(), Rc::new(|| None), service.serve());
     sim.serve(server.into(), "echo", Rc::new(handler));
-    handled
+    handled_count
 }
 
 /// Calls s2 from s1.

@@ -131,11 +131,11 @@ fn a_watcher_stops_the_run_immediately() {
 #[test]
 fn invalid_bytes_fail_only_their_call() {
     run(1, Options::default(), async |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         let wire = sim.wire(s(1).into(), s(2).into(), "echo", |_, _| None);
         let packet = labrpc::Packet { from: s(1).into(), stamp: None, body: vec![0xff; 9] };
         assert!(wire.call(packet).await.is_err());
-        assert_eq!(handled.get(), 0);
+        assert_eq!(handled_count.get(), 0);
         assert!(call(&sim, "x", 0).await.is_some());
     });
 }

@@ -59,15 +59,15 @@ fn requests_and_replies_are_lost_separately() {
     let mut lost_requests = 0;
     let mut lost_replies = 0;
     for seed in 0..300 {
-        let handled = std::rc::Rc::new(std::cell::Cell::new((0, false)));
-        let observed = handled.clone();
+        let handled_count = std::rc::Rc::new(std::cell::Cell::new((0, false)));
+        let observed = handled_count.clone();
         events(seed, async move |sim| {
             let count = echo_world(&sim);
             sim.links(&Link { lose_requests: 300, lose_replies: 300, ..Link::reliable() });
             let answered = call(&sim, "x", 0).await.is_some();
             observed.set((count.get(), answered));
         });
-        match handled.get() {
+        match handled_count.get() {
             (0, false) => lost_requests += 1,
             (1, false) => lost_replies += 1,
             (1, true) => {}
@@ -83,11 +83,11 @@ fn requests_and_replies_are_lost_separately() {
 #[test]
 fn a_duplicate_is_handled_twice_and_answered_once() {
     events(1, async |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         sim.links(&Link::reliable().duplicating(1000));
         assert_eq!(call(&sim, "x", 0).await.as_deref(), Some("x"));
         sim.sleep(Duration::from_millis(10)).await;
-        assert_eq!(handled.get(), 2);
+        assert_eq!(handled_count.get(), 2);
         assert_eq!(sim.counters().rpcs, 1, "the network creates duplicates, not the sender");
     });
 }
@@ -123,7 +123,7 @@ fn late_replies_overtake_each_other() {
 #[test]
 fn one_direction_can_be_cut() {
     let events = events(3, async |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         sim.cut(s(2), s(1));
         let before = sim.now();
         assert_eq!(call(&sim, "x", 0).await, None, "the reply cannot pass");
@@ -131,11 +131,11 @@ fn one_direction_can_be_cut() {
             sim.now() - before <= Duration::from_millis(104),
             "a call into a cut link fails within 100 ms"
         );
-        assert_eq!(handled.get(), 1, "the request passed");
+        assert_eq!(handled_count.get(), 1, "the request passed");
         sim.heal(s(2), s(1));
         sim.cut(s(1), s(2));
         assert_eq!(call(&sim, "x", 0).await, None);
-        assert_eq!(handled.get(), 1, "the request cannot pass");
+        assert_eq!(handled_count.get(), 1, "the request cannot pass");
         sim.heal(s(1), s(2));
         assert!(call(&sim, "x", 0).await.is_some());
     });
@@ -152,7 +152,7 @@ fn one_direction_can_be_cut() {
 #[test]
 fn a_cut_loses_messages_in_transit() {
     events(1, async |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         sim.links(&Link::reliable().with_fixed_delay(50));
         let host = sim.start(Node::Client(1));
         let caller = sim.clone();
@@ -162,7 +162,7 @@ fn a_cut_loses_messages_in_transit() {
         sim.sleep(Duration::from_millis(20)).await;
         sim.cut(s(1), s(2));
         sim.sleep(Duration::from_millis(500)).await;
-        assert_eq!(handled.get(), 0);
+        assert_eq!(handled_count.get(), 0);
     });
 }
 
@@ -218,7 +218,7 @@ fn rpcs_and_bytes_are_counted_without_stamps() {
 fn a_held_message_arrives_when_it_is_released_even_over_a_cut_link() {
     for is_reply in [false, true] {
         events(1, async move |sim| {
-            let handled = echo_world(&sim);
+            let handled_count = echo_world(&sim);
             let latch = Latch::default();
             let held = latch.clone();
             sim.intercept(move |message| {
@@ -226,7 +226,7 @@ fn a_held_message_arrives_when_it_is_released_even_over_a_cut_link() {
             });
             let release = async {
                 sim.sleep(Duration::from_secs(5)).await;
-                assert_eq!(handled.get(), u64::from(is_reply));
+                assert_eq!(handled_count.get(), u64::from(is_reply));
                 if is_reply {
                     sim.cut(s(2), s(1))
                 } else {
@@ -245,14 +245,14 @@ fn a_plan_can_leave_out_a_repeated_request() {
     for (losses, expected) in [(None, 2), (Some([].into()), 1)] {
         let options = Options { plan: Plan { losses, ..Plan::default() }, ..Options::default() };
         run(1, options, async move |sim| {
-            let handled = echo_world(&sim);
+            let handled_count = echo_world(&sim);
             let latch = Latch::default();
             let held = latch.clone();
             sim.intercept(move |_| Some(Handling::Repeat(held.clone())));
             assert!(call(&sim, "twice", 0).await.is_some());
             latch.release();
             sim.sleep(Duration::from_millis(10)).await;
-            assert_eq!(handled.get(), expected);
+            assert_eq!(handled_count.get(), expected);
         });
     }
 }

@@ -42,14 +42,14 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
 #[test]
 fn a_crash_fails_calls_in_flight() {
     run(1, Options::default(), async |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         let crasher = sim.clone();
         sim.start(labrpc::schema::Node::Client(1)).spawn(Box::pin(async move {
             crasher.sleep(Duration::from_millis(50)).await;
             crasher.crash(s(2).into());
         }));
         assert_eq!(call(&sim, "x", 1_000).await, None);
-        assert_eq!(handled.get(), 1);
+        assert_eq!(handled_count.get(), 1);
         assert!(
             sim.now() < Duration::from_millis(151),
             "it fails when the server crashes, not when it would have answered"
@@ -106,7 +106,7 @@ fn a_deleted_node_has_an_empty_disk() {
 #[test]
 fn a_paused_server_resumes_with_late_timers() {
     let records = run(1, Options::default(), async |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         let host = sim.start(s(3).into());
         let ticks = Rc::new(Cell::new(0));
         let counter = ticks.clone();
@@ -124,7 +124,7 @@ fn a_paused_server_resumes_with_late_timers() {
         let waiting = call(&sim, "x", 5);
         let resume = async {
             sim.sleep(Duration::from_millis(100)).await;
-            assert_eq!((handled.get(), ticks.get()), (0, 2), "messages arrive and wait");
+            assert_eq!((handled_count.get(), ticks.get()), (0, 2), "messages arrive and wait");
             sim.resume(s(2));
             sim.resume(s(3));
             sim.sleep(Duration::from_millis(9)).await;
@@ -135,7 +135,7 @@ fn a_paused_server_resumes_with_late_timers() {
             );
         };
         let (answer, ()) = futures::future::join(waiting, resume).await;
-        assert_eq!((answer.as_deref(), handled.get()), (Some("x"), 1));
+        assert_eq!((answer.as_deref(), handled_count.get()), (Some("x"), 1));
         // A crash ends both the incarnation and the pause.
         sim.pause(s(2));
         sim.crash(s(2).into());

@@ -13,12 +13,12 @@ fn options_with(plan: Plan) -> Options {
     Options { plan, ..Options::default() }
 }
 
-fn only(numbers: &[u64]) -> Option<BTreeSet<u64>> {
+fn select_only(numbers: &[u64]) -> Option<BTreeSet<u64>> {
     Some(numbers.iter().copied().collect())
 }
 
 /// Runs every kind of fault. Returns the run's events and its list of faults.
-fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
+fn run_faults(plan: Plan) -> (Vec<Event>, FaultLog) {
     let fault_log: Rc<RefCell<FaultLog>> = Rc::default();
     let shared_log = fault_log.clone();
     let records = run(1, options_with(plan), async move |sim| {
@@ -50,7 +50,7 @@ fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
 
 #[test]
 fn faults_are_numbered_and_listed() {
-    let (_, fault_log) = faults(Plan::default());
+    let (_, fault_log) = run_faults(Plan::default());
     let actual: Vec<(u64, &str)> =
         fault_log.faults.iter().map(|fault| (fault.number, fault.what.as_str())).collect();
     let expected = [
@@ -68,15 +68,15 @@ fn faults_are_numbered_and_listed() {
 
 #[test]
 fn plans_select_faults() {
-    let baseline = faults(Plan::default()).0;
+    let baseline = run_faults(Plan::default()).0;
     let numbers: Vec<u64> = (1..=9).collect();
-    assert_eq!(faults(Plan { faults: only(&numbers), ..Plan::default() }).0, baseline);
+    assert_eq!(run_faults(Plan { faults: select_only(&numbers), ..Plan::default() }).0, baseline);
     for number in 1..=8 {
-        let (_, fault_log) = faults(Plan { faults: only(&[number]), ..Plan::default() });
+        let (_, fault_log) = run_faults(Plan { faults: select_only(&[number]), ..Plan::default() });
         let injected: Vec<u64> = fault_log.faults.iter().map(|fault| fault.number).collect();
         assert_eq!(injected, [number]);
     }
-    let (without_faults, fault_log) = faults(Plan { faults: only(&[]), ..Plan::default() });
+    let (without_faults, fault_log) = run_faults(Plan { faults: select_only(&[]), ..Plan::default() });
     assert_eq!(fault_log, FaultLog::default());
     // The plan skipped s1's crash, so its incarnation ends only when the test restarts it.
     let [Event::Crash { server_id }, Event::RunEnd { .. }] = &without_faults[..] else {
@@ -104,12 +104,12 @@ fn plans_do_not_change_what_crashes_lose() {
     };
     let baseline = surviving(Plan::default());
     assert!(baseline < 100);
-    assert_eq!(surviving(Plan { faults: only(&[1, 2]), ..Plan::default() }), baseline);
+    assert_eq!(surviving(Plan { faults: select_only(&[1, 2]), ..Plan::default() }), baseline);
 }
 
 #[test]
 fn a_server_loses_nothing_if_its_crash_is_skipped() {
-    for (plan, kept) in [(Plan { faults: only(&[]), ..Plan::default() }, 5), (Plan::default(), 2)] {
+    for (plan, kept) in [(Plan { faults: select_only(&[]), ..Plan::default() }, 5), (Plan::default(), 2)] {
         run(7, options_with(plan), async move |sim| {
             let disk = sim.start(s(1).into()).disk();
             for n in 0..5 {
@@ -124,11 +124,11 @@ fn a_server_loses_nothing_if_its_crash_is_skipped() {
 }
 
 /// Calls a service over a network that loses, duplicates and delays messages. Returns the results and the losses.
-fn calls(plan: Plan) -> (String, FaultLog) {
+fn run_calls(plan: Plan) -> (String, FaultLog) {
     let result: Rc<RefCell<(String, FaultLog)>> = Rc::default();
     let shared = result.clone();
     run(3, options_with(plan), async move |sim| {
-        let handled = echo_world(&sim);
+        let handled_count = echo_world(&sim);
         sim.links(
             &Link { late_replies: (300, 200_000_000..=900_000_000), ..Link::unreliable() }.duplicating(200),
         );
@@ -137,7 +137,7 @@ fn calls(plan: Plan) -> (String, FaultLog) {
             let answer = call(&sim, &n.to_string(), 0).await;
             text.push_str(&format!("{n} {answer:?} {:?}\n", sim.now()));
         }
-        text.push_str(&format!("handled {}", handled.get()));
+        text.push_str(&format!("handled {}", handled_count.get()));
         *shared.borrow_mut() = (text, sim.fault_log());
     });
     result.take()
@@ -145,14 +145,14 @@ fn calls(plan: Plan) -> (String, FaultLog) {
 
 #[test]
 fn plans_select_losses() {
-    let (baseline, fault_log) = calls(Plan::default());
+    let (baseline, fault_log) = run_calls(Plan::default());
     let numbers: Vec<u64> = fault_log.losses.iter().map(|loss| loss.number).collect();
     assert!(numbers.len() > 10 && numbers == (1..=numbers.len() as u64).collect::<Vec<_>>(), "{numbers:?}");
     let kinds: BTreeSet<&str> = fault_log.losses.iter().map(|loss| loss.action).collect();
     let expected = ["delay a reply", "lose a reply", "lose a request", "repeat a request"];
     assert_eq!(kinds, BTreeSet::from(expected));
-    assert_eq!(calls(Plan { losses: only(&numbers), ..Plan::default() }).0, baseline);
-    let (without_faults, empty_log) = calls(Plan { losses: only(&[]), ..Plan::default() });
+    assert_eq!(run_calls(Plan { losses: select_only(&numbers), ..Plan::default() }).0, baseline);
+    let (without_faults, empty_log) = run_calls(Plan { losses: select_only(&[]), ..Plan::default() });
     assert!(
         empty_log.losses.is_empty()
             && !without_faults.contains("None")
@@ -160,10 +160,10 @@ fn plans_select_losses() {
         "{without_faults}"
     );
     // Nothing changes before the first skipped loss.
-    let (partial, _) = calls(Plan { losses: only(&numbers[..5]), ..Plan::default() });
+    let (partial_results, _) = run_calls(Plan { losses: select_only(&numbers[..5]), ..Plan::default() });
     let common_lines =
-        baseline.lines().zip(partial.lines()).take_while(|(first, other)| first == other).count();
-    assert!(common_lines > 3 && partial != baseline, "{common_lines}");
+        baseline.lines().zip(partial_results.lines()).take_while(|(first, other)| first == other).count();
+    assert!(common_lines > 3 && partial_results != baseline, "{common_lines}");
 }
 
 #[test]

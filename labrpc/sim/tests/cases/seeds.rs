@@ -58,11 +58,11 @@ fn first_random_numbers_can_be_equal_on_all_nodes() {
         let hosts: Vec<Rc<dyn Host>> = (1..=3).map(|n| sim.start(s(n).into())).collect();
         let draws = || hosts.iter().map(|host| host.draw(0..=u64::MAX)).collect::<Vec<_>>();
         for _ in 0..2 {
-            let equal = draws();
-            assert!(equal.iter().all(|draw| *draw == equal[0]));
+            let equal_draws = draws();
+            assert!(equal_draws.iter().all(|draw| *draw == equal_draws[0]));
         }
-        let distinct = draws();
-        assert!(distinct[0] != distinct[1] && distinct[1] != distinct[2]);
+        let distinct_draws = draws();
+        assert!(distinct_draws[0] != distinct_draws[1] && distinct_draws[1] != distinct_draws[2]);
     });
 }
 

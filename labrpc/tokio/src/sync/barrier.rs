@@ -13,7 +13,7 @@ pub struct Barrier {
 
 #[derive(Debug)]
 struct State {
-    opened: watch::Sender<usize>,
+    release_sender: watch::Sender<usize>,
     arrived: usize,
     generation: usize,
 }
@@ -22,7 +22,11 @@ impl Barrier {
     /// Creates a barrier for `n` tasks; 0 counts as 1.
     pub fn new(n: usize) -> Barrier {
         let (opened, wait) = watch::channel(0);
-        Barrier { state: Mutex::new(State { opened, arrived: 0, generation: 1 }), wait, n: n.max(1) }
+        Barrier {
+            state: Mutex::new(State { release_sender: opened, arrived: 0, generation: 1 }),
+            wait,
+            n: n.max(1),
+        }
     }
 
     /// Waits until `n` tasks have called this method. The last one to arrive is the leader. A task that is dropped
@@ -43,7 +47,7 @@ impl Barrier {
         if state.arrived < self.n {
             return Some(generation);
         }
-        state.opened.send_replace(generation);
+        state.release_sender.send_replace(generation);
         state.arrived = 0;
         state.generation += 1;
         None

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The instant at which a run starts, or at which a real process first reads the clock. It is far from zero, so that
 /// code can subtract from it.
-const BEGINNING: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+const START_OFFSET: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// Represents "never", as in tokio.
 const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
@@ -22,8 +22,8 @@ const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(Duration);
 
-/// Returns the real instant that corresponds to [`BEGINNING`].
-fn beginning() -> std::time::Instant {
+/// Returns the real instant that corresponds to [`START_OFFSET`].
+fn start_instant() -> std::time::Instant {
     static START: OnceLock<std::time::Instant> = OnceLock::new();
     *START.get_or_init(|| real::time::Instant::now().into_std())
 }
@@ -41,19 +41,19 @@ fn clock_pair() -> (std::time::Instant, Duration) {
     };
     let system = match current_node() {
         Some(node) => START.with(|moment| *moment.get_or_init(|| start_before(node.now()))),
-        None => beginning(),
+        None => start_instant(),
     };
-    (system, BEGINNING)
+    (system, START_OFFSET)
 }
 
 impl Instant {
     /// Returns the current instant.
     pub fn now() -> Instant {
         match current_node() {
-            Some(node) => Instant(BEGINNING.saturating_add(node.now())),
+            Some(node) => Instant(START_OFFSET.saturating_add(node.now())),
             None => {
                 // Initialize the start time first, so that it is not later than now.
-                beginning();
+                start_instant();
                 Instant::from_std(real::time::Instant::now().into_std())
             }
         }
@@ -66,21 +66,21 @@ impl Instant {
 
     /// Returns the time since the start of the run, or zero for an earlier instant.
     pub(super) fn since_start(self) -> Duration {
-        self.0.saturating_sub(BEGINNING)
+        self.0.saturating_sub(START_OFFSET)
     }
 
     /// Converts this instant to a real tokio instant. Anything before the process's first clock reading maps to an
     /// instant in the past.
     pub(super) fn into_real(self) -> real::time::Instant {
-        real::time::Instant::from_std(beginning() + self.since_start())
+        real::time::Instant::from_std(start_instant() + self.since_start())
     }
 
     /// Converts from a `std::time::Instant`.
     pub fn from_std(std: std::time::Instant) -> Instant {
-        let (system, ours) = clock_pair();
+        let (system, own_instant) = clock_pair();
         Instant(match std.checked_duration_since(system) {
-            Some(after) => ours.saturating_add(after),
-            None => ours.saturating_sub(system - std),
+            Some(after) => own_instant.saturating_add(after),
+            None => own_instant.saturating_sub(system - std),
         })
     }
 
@@ -89,10 +89,10 @@ impl Instant {
     /// # Panics
     /// Panics if the system clock cannot represent this instant.
     pub fn into_std(self) -> std::time::Instant {
-        let (system, ours) = clock_pair();
-        match self.0.checked_sub(ours) {
+        let (system, own_instant) = clock_pair();
+        match self.0.checked_sub(own_instant) {
             Some(after) => system + after,
-            None => system - (ours - self.0),
+            None => system - (own_instant - self.0),
         }
     }
 
@@ -177,9 +177,9 @@ impl SubAssign<Duration> for Instant {
 
 impl fmt::Debug for Instant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.checked_sub(BEGINNING) {
+        match self.0.checked_sub(START_OFFSET) {
             Some(after) => write!(f, "Instant({after:?})"),
-            None => write!(f, "Instant(-{:?})", BEGINNING - self.0),
+            None => write!(f, "Instant(-{:?})", START_OFFSET - self.0),
         }
     }
 }

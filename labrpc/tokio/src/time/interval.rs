@@ -49,7 +49,7 @@ impl Interval {
         let next = if now - due > MAX_TICK_DELAY {
             next_after_missed_tick(self.behavior, due, now, self.period)
         } else {
-            later(due, self.period)
+            add_or_far_future(due, self.period)
         };
         self.delay.as_mut().reset(next);
         Poll::Ready(due)
@@ -67,7 +67,7 @@ impl Interval {
 
     /// Schedules the next tick for `after` from now.
     pub fn reset_after(&mut self, after: Duration) {
-        self.reset_at(later(Instant::now(), after));
+        self.reset_at(add_or_far_future(Instant::now(), after));
     }
 
     /// Schedules the next tick at `deadline`.
@@ -91,7 +91,7 @@ impl Interval {
     }
 }
 
-fn later(instant: Instant, duration: Duration) -> Instant {
+fn add_or_far_future(instant: Instant, duration: Duration) -> Instant {
     instant.checked_add(duration).unwrap_or_else(Instant::far_future)
 }
 
@@ -102,13 +102,16 @@ fn next_after_missed_tick(
     period: Duration,
 ) -> Instant {
     match behavior {
-        MissedTickBehavior::Burst => later(due, period),
-        MissedTickBehavior::Delay => later(now, period),
+        MissedTickBehavior::Burst => add_or_far_future(due, period),
+        MissedTickBehavior::Delay => add_or_far_future(now, period),
         MissedTickBehavior::Skip => {
             // The remainder is less than the period, so it fits in a u64 unless the period is longer than five
             // centuries.
-            let past = (now - due).as_nanos() % period.as_nanos();
-            later(now, period - Duration::from_nanos(u64::try_from(past).unwrap_or(u64::MAX)))
+            let nanos_into_period = (now - due).as_nanos() % period.as_nanos();
+            add_or_far_future(
+                now,
+                period - Duration::from_nanos(u64::try_from(nanos_into_period).unwrap_or(u64::MAX)),
+            )
         }
     }
 }

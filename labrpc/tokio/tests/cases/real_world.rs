@@ -21,16 +21,16 @@ fn tasks_are_tokios() {
             Rc::new(1)
         });
         assert_eq!(*handle.await.expect("the task completes"), 1);
-        let endless = tokio::task::spawn_local(pending::<()>());
-        endless.abort();
-        assert!(endless.await.expect_err("the task never completes").is_cancelled());
+        let endless_task = tokio::task::spawn_local(pending::<()>());
+        endless_task.abort();
+        assert!(endless_task.await.expect_err("the task never completes").is_cancelled());
         let mut set: JoinSet<u64> = [2, 1].into_iter().map(ready).collect();
-        let endless = set.spawn(pending());
+        let endless_task = set.spawn(pending());
         let sum = [set.join_next().await, set.join_next().await];
         let sum: u64 = sum.into_iter().flatten().map(|result| result.expect("the task completes")).sum();
         assert_eq!((sum, set.len(), set.try_join_next().is_none()), (3, 1, true));
         set.shutdown().await;
-        assert!(endless.is_finished());
+        assert!(endless_task.is_finished());
     });
 }
 
@@ -46,8 +46,8 @@ fn a_panic_is_in_the_join_error() {
 #[test]
 fn blocking_work_runs_on_another_thread() {
     let local = std::thread::current().id();
-    let remote = run_on_real_tokio(async { spawn_blocking(|| std::thread::current().id()).await });
-    assert_ne!(remote.expect("the task completes"), local);
+    let blocking_thread = run_on_real_tokio(async { spawn_blocking(|| std::thread::current().id()).await });
+    assert_ne!(blocking_thread.expect("the task completes"), local);
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
             shared_winners.borrow_mut().push(winner);
         }
     });
-    (winners.take(), world.drawn.take())
+    (winners.take(), world.branch_counts.take())
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn biased_select_polls_in_source_order() {
             }
         }
     });
-    assert!(world.drawn.borrow().is_empty());
+    assert!(world.branch_counts.borrow().is_empty());
 }
 
 #[test]
@@ -97,19 +97,19 @@ fn select_supports_every_syntax() {
 #[test]
 fn a_future_polled_by_reference_resumes() {
     run(async {
-        let long = sleep(ms(10));
-        tokio::pin!(long);
+        let long_sleep = sleep(ms(10));
+        tokio::pin!(long_sleep);
         let mut ticks = 0;
         loop {
             tokio::select! {
-                () = &mut long => break,
+                () = &mut long_sleep => break,
                 () = sleep(ms(3)) => ticks += 1,
             }
         }
         assert_eq!(ticks, 3);
         let start = Instant::now();
-        long.as_mut().reset(start + ms(5));
-        long.await;
+        long_sleep.as_mut().reset(start + ms(5));
+        long_sleep.await;
         assert_eq!(start.elapsed(), ms(5));
     });
 }

@@ -18,10 +18,10 @@ pub(crate) struct World {
     ready: Arc<Mutex<VecDeque<usize>>>,
     timers: RefCell<BTreeMap<(Duration, usize), Rc<Timer>>>,
     /// The number of timers that were set.
-    set: Cell<usize>,
+    timers_set: Cell<usize>,
     seed: Cell<u32>,
     /// The number of branches for each random choice.
-    pub(crate) drawn: RefCell<Vec<u32>>,
+    pub(crate) branch_counts: RefCell<Vec<u32>>,
     pub(crate) refused: RefCell<Vec<(Refused, u32)>>,
 }
 
@@ -50,8 +50,8 @@ impl Node for World {
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()> {
         let timer = Rc::new(Timer { fired: Cell::new(at <= self.now.get()), waker: RefCell::default() });
         if !timer.fired.get() {
-            let number = self.set.get();
-            self.set.set(number + 1);
+            let number = self.timers_set.get();
+            self.timers_set.set(number + 1);
             self.timers.borrow_mut().insert((at, number), timer.clone());
         }
         Box::pin(std::future::poll_fn(move |cx| {
@@ -67,7 +67,7 @@ impl Node for World {
     }
 
     fn choose(&self, count: u32) -> u32 {
-        self.drawn.borrow_mut().push(count);
+        self.branch_counts.borrow_mut().push(count);
         // Knuth's multiplicative generator: different for each seed, and its high bits are good enough.
         self.seed.set(self.seed.get().wrapping_mul(2_654_435_761).wrapping_add(12_345));
         (self.seed.get() >> 16) % count

@@ -6,7 +6,7 @@ use scenario::{ScenarioResult, unmet};
 use std::time::Duration;
 use tracecheck_judge::Witness;
 
-const DESIGN: &str = "the course's design";
+const DESIGN_SOURCE: &str = "the course's design";
 const SECOND: u64 = 1_000_000_000;
 
 /// A request that a server has not answered yet.
@@ -44,8 +44,8 @@ pub struct Limits {
 pub struct Conduct {
     limits: Limits,
     /// For each write that has been executed or reported as failed, the record that shows it first.
-    executed: SortedMap<Op, Stamp>,
-    failed: SortedMap<Op, Stamp>,
+    executed_at: SortedMap<Op, Stamp>,
+    failed_at: SortedMap<Op, Stamp>,
     queues: SortedMap<Server, Queue>,
     /// The record in which a running client has marked a server as unavailable.
     pub unavailable: SortedMap<(Node, Server), Stamp>,
@@ -64,11 +64,11 @@ impl Conduct {
             Event::Unavailable { server_id } => drop(self.unavailable.insert((node, server_id), record.at)),
             Event::Available { server_id } => drop(self.unavailable.remove(&(node, server_id))),
             Event::Executed { op, ref call, .. } if !call.is_get() => {
-                self.executed.get_or_insert_with(op, || record.at);
+                self.executed_at.get_or_insert_with(op, || record.at);
                 self.check_failure(op)?;
             }
             Event::Return { op, outcome: KvOutcome::Failed {} } => {
-                self.failed.insert(op, record.at);
+                self.failed_at.insert(op, record.at);
                 self.check_failure(op)?;
             }
             Event::KvslibStop { .. } => {
@@ -86,12 +86,12 @@ impl Conduct {
 
     /// Rule K6 finds the same, but only if a later get happens to see the write.
     fn check_failure(&self, op: Op) -> ScenarioResult {
-        let Some((failed, executed)) = self.failed.get(&op).zip(self.executed.get(&op)) else {
+        let Some((failed, executed)) = self.failed_at.get(&op).zip(self.executed_at.get(&op)) else {
             return Ok(());
         };
         let witness = |at: &Stamp, note: &str| Witness { at: *at, note: note.to_owned() };
         Err(unmet(
-            DESIGN,
+            DESIGN_SOURCE,
             format!("The client of {op} was told that it has no effect, but {} executed it.", executed.node),
             "If any attempt has been proposed, or has been sent without a refusal coming back, the outcome is unknown: `taken` \
              should be true, at the servers and at the client.",
@@ -119,7 +119,7 @@ impl Queue {
             self.coordinator_ns = Some(now);
         }
         let fail = |message: String, expected: &str, request: &WaitingRequest| {
-            Err(unmet(DESIGN, message, expected, vec![request.witness()]))
+            Err(unmet(DESIGN_SOURCE, message, expected, vec![request.witness()]))
         };
         if let Some(oldest) = self
             .client_requests()

@@ -16,7 +16,7 @@ pub struct Unanswered {
 #[derive(Default)]
 struct PendingOp {
     /// The servers that have received the operation but not responded, in order of arrival.
-    waiting_at: Vec<(Server, Stamp)>,
+    pending_servers: Vec<(Server, Stamp)>,
     /// The log index at which each server executed it.
     executed: SortedMap<Server, Index>,
     /// The record in which the client received a response, unless it has sent the request again since.
@@ -39,12 +39,12 @@ impl Unanswered {
         };
         match &record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => {
-                self.pending.get_or_default(*op).waiting_at.push((server, record.at));
+                self.pending.get_or_default(*op).pending_servers.push((server, record.at));
             }
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, op, .. } => {
                 let Some(pending) = self.pending.get_mut(op) else { return };
-                if let Some(index) = pending.waiting_at.iter().position(|(other, _)| *other == server) {
-                    pending.waiting_at.remove(index);
+                if let Some(index) = pending.pending_servers.iter().position(|(other, _)| *other == server) {
+                    pending.pending_servers.remove(index);
                 }
             }
             Event::Executed { op, index, .. } => {
@@ -75,7 +75,7 @@ impl Unanswered {
     /// operation, because the others are waiting for its reply.
     pub fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
         let unanswered = |(op, pending): &(Op, PendingOp)| {
-            Some((*op, *pending.waiting_at.last()?, pending.executed.clone()))
+            Some((*op, *pending.pending_servers.last()?, pending.executed.clone()))
         };
         let (op, (server, at), executed) = self.pending.iter().find_map(unanswered)?;
         let count = self.pending.iter().len();

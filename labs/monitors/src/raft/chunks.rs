@@ -11,12 +11,12 @@ const MIN_REGRESSIONS: u64 = 5;
 /// The progress of snapshot transfers to all servers.
 #[derive(Default)]
 pub struct Chunks {
-    by_follower: SortedMap<Server, Incoming>,
+    by_follower: SortedMap<Server, IncomingSnapshot>,
 }
 
 /// The snapshot that a server is receiving.
 #[derive(Default)]
-struct Incoming {
+struct IncomingSnapshot {
     /// The last index that the snapshot covers.
     upto: Index,
     /// The number of bytes that the server last reported.
@@ -35,7 +35,7 @@ impl Chunks {
             } => {
                 let incoming = self.by_follower.get_or_default(server);
                 if incoming.upto != upto {
-                    *incoming = Incoming { upto, ..Incoming::default() };
+                    *incoming = IncomingSnapshot { upto, ..IncomingSnapshot::default() };
                 }
                 incoming.restarts += u64::from(offset == 0 && incoming.received > 0);
             }

@@ -37,7 +37,7 @@ impl Moment {
 }
 
 /// What is known about a server since it last started or resumed.
-struct Duties {
+struct ServerState {
     state: State,
     /// The last event that had to restart the election timer.
     required_reset: Option<(Moment, &'static str)>,
@@ -55,7 +55,7 @@ struct Duties {
 pub struct Conduct {
     /// The number of voters; `None` if it can change.
     voters: Option<usize>,
-    servers: SortedMap<Server, Duties>,
+    servers: SortedMap<Server, ServerState>,
     last_timeout_ns: u64,
     /// How often in a row that election timeout has occurred.
     equal_timeouts: u32,
@@ -76,10 +76,10 @@ impl Conduct {
             return self
                 .servers
                 .get_mut(&server)
-                .map_or(Ok(()), |duties| duties.count_vote_request(server, now));
+                .map_or(Ok(()), |server_state| server_state.count_vote_request(server, now));
         }
         let Some(state) = record.state else { return Ok(()) };
-        let start = || Duties {
+        let start = || ServerState {
             state,
             required_reset: None,
             allowed_reset: now,
@@ -87,29 +87,29 @@ impl Conduct {
             probes: SortedMap::default(),
             vote_requests: 0,
         };
-        let duties = self.servers.get_or_insert_with(server, start);
-        let before = std::mem::replace(&mut duties.state, state);
+        let server_state = self.servers.get_or_insert_with(server, start);
+        let before = std::mem::replace(&mut server_state.state, state);
         if let Some(voters) = self.voters {
-            duties.check_silence(server, before.role, now, voters)?;
+            server_state.check_silence(server, before.role, now, voters)?;
         }
         if (before.term, before.role) != (state.term, state.role) {
-            duties.allowed_reset = now;
-            duties.probes = SortedMap::default();
+            server_state.allowed_reset = now;
+            server_state.probes = SortedMap::default();
         }
         match record.event {
-            Event::CoordFail { .. } | Event::Proposal { .. } => duties.vote_requests = 0,
+            Event::CoordFail { .. } | Event::Proposal { .. } => server_state.vote_requests = 0,
             Event::AppendEntry { to, prev_index: index @ 1.., .. } => {
-                duties.check_probe(server, to, index, now)?
+                server_state.check_probe(server, to, index, now)?
             }
-            Event::Recv { .. } => duties.check_message(server, &record.event, before, now)?,
+            Event::Recv { .. } => server_state.check_message(server, &record.event, before, now)?,
             Event::PreVoteConfirm { candidate_server_id: candidate, .. } if state.role == Role::Leader => {
                 let message = format!("{server} is the leader, but granted {candidate} a pre-vote.");
                 let expected = "It should refuse, because the leader is alive.";
                 return Err(unmet("thesis §9.6", message, expected, vec![now.witness("the pre-vote")]));
             }
             Event::PreVoteRequest { .. } => {
-                let timeout = now.t_ns - duties.allowed_reset.t_ns;
-                duties.check_timeout(server, now)?;
+                let timeout = now.t_ns - server_state.allowed_reset.t_ns;
+                server_state.check_timeout(server, now)?;
                 self.count_timeout(timeout, now)?;
             }
             _ => {}
@@ -139,7 +139,7 @@ impl Conduct {
     }
 }
 
-impl Duties {
+impl ServerState {
     /// Checks that a leader does not search for the end of a follower's log one entry at a time.
     fn check_probe(&mut self, server: Server, to: Server, index: Index, now: Moment) -> ScenarioResult {
         let (last, steps) = self.probes.get_or_insert_with(to, || (index, 0));
@@ -160,7 +160,7 @@ impl Duties {
 
     /// Checks how a received message has changed the server's state, which was `before`.
     fn check_message(&mut self, server: Server, event: &Event, before: State, now: Moment) -> ScenarioResult {
-        let Event::Recv { kind, from, term, says, .. } = *event else { return Ok(()) };
+        let Event::Recv { kind, from, term, says: payload, .. } = *event else { return Ok(()) };
         let state = self.state;
         let has_vote_changed = (before.term, before.voted_for) != (state.term, state.voted_for);
         let fail = |source, message: String, expected: &str| {
@@ -185,7 +185,7 @@ impl Duties {
                 let expected = "It should answer a pre-vote request without changing its state.";
                 return fail("thesis §9.6", message, expected);
             }
-            Kind::PreVoteReply if says == Some(Says::Granted(false)) && term > state.term => {
+            Kind::PreVoteReply if payload == Some(Says::Granted(false)) && term > state.term => {
                 let message = format!(
                     "{from} refused a pre-vote in term {term}, but {server} stays in term {}.",
                     state.term
@@ -199,7 +199,7 @@ impl Duties {
             }
             _ => {}
         }
-        if kind == Kind::VoteRequest && state.voted_for == Some(from) || says == Some(Says::Successor) {
+        if kind == Kind::VoteRequest && state.voted_for == Some(from) || payload == Some(Says::Successor) {
             self.allowed_reset = now;
         }
         Ok(())
@@ -257,14 +257,15 @@ impl Duties {
                 ],
             ));
         }
-        let recent = self.replies.iter().filter(|(_, reply)| now.ms_since(*reply) <= MAX_SILENCE_MS).count();
-        if 2 * (recent + 1) > voters {
+        let recent_replies =
+            self.replies.iter().filter(|(_, reply)| now.ms_since(*reply) <= MAX_SILENCE_MS).count();
+        if 2 * (recent_replies + 1) > voters {
             return Ok(());
         }
         Err(unmet(
             "thesis §6.2",
             format!(
-                "{server} is still the leader, although only {recent} of the other servers have replied in the last 2 s."
+                "{server} is still the leader, although only {recent_replies} of the other servers have replied in the last 2 s."
             ),
             "A leader that receives no replies from a quorum should step down.",
             vec![now.witness("still the leader")],

@@ -11,7 +11,7 @@ use scenario::{Expectation, unmet};
 /// The deliveries to all servers in a cluster.
 #[derive(Default)]
 pub struct Deliveries {
-    proposed: SortedMap<Vec<u8>, ()>,
+    proposals: SortedMap<Vec<u8>, ()>,
     /// The commands, in delivery order.
     order: Vec<Vec<u8>>,
     services: SortedMap<Server, Service>,
@@ -30,7 +30,7 @@ struct Service {
 impl Deliveries {
     /// Records a command before it is proposed.
     pub fn record_proposal(&mut self, command: &[u8]) {
-        self.proposed.insert(command.to_vec(), ());
+        self.proposals.insert(command.to_vec(), ());
     }
 
     /// Records which command a server says an entry has, when it accepts or delivers the command.
@@ -79,7 +79,7 @@ impl Deliveries {
 
     fn compare(&mut self, server: Server, position: usize, command: &[u8]) {
         let first = self.order.get(position - 1);
-        let message = if !self.proposed.contains_key(command) {
+        let message = if !self.proposals.contains_key(command) {
             format!("{server} received the command {}, which no client had proposed.", show(command))
         } else if first.is_some_and(|first| first != command) {
             let first = first.map(|first| show(first)).unwrap_or_default();

@@ -44,18 +44,18 @@ pub struct Tally {
     /// The lowest index of an entry that was sent to each server in each term.
     pub first_sent: RefCell<SortedMap<(Server, Term), Index>>,
     /// The lines that servers have printed since the last call to `take_printed`.
-    printed: RefCell<Vec<(Server, String)>>,
+    printed_lines: RefCell<Vec<(Server, String)>>,
 }
 
 impl Tally {
     /// Returns the lines that servers have printed since the last call.
     pub fn take_printed(&self) -> Vec<(Server, String)> {
-        self.printed.take()
+        self.printed_lines.take()
     }
 
     pub fn observe(&self, record: &Record) {
         if let Event::Printed { by: Node::Server(server), line } = &record.event {
-            self.printed.borrow_mut().push((*server, line.clone()));
+            self.printed_lines.borrow_mut().push((*server, line.clone()));
         }
         let Some(server) = record.server() else { return };
         self.rejections.borrow_mut().observe(server, record);
@@ -74,9 +74,9 @@ impl Tally {
                 *count += 1;
                 *max_count = (*max_count).max(*count);
             }
-            Event::Send { kind: Kind::InstallRequest, to, says, .. } => {
+            Event::Send { kind: Kind::InstallRequest, to, says: payload, .. } => {
                 self.installs.set(self.installs.get() + 1);
-                let chunk = match says {
+                let chunk = match payload {
                     Some(Says::Chunk { done: true, .. }) => "the last chunk of a snapshot",
                     Some(Says::Chunk { offset: 0, .. }) => "the first chunk of a snapshot",
                     _ => "a snapshot chunk",

@@ -19,7 +19,7 @@ pub struct Rejections {
     /// The link from each leader to each follower.
     links: SortedMap<(Server, Server), Link>,
     /// For each server, the guess in the AppendEntries message that it is currently handling, if any.
-    handling: SortedMap<Server, Option<Index>>,
+    current_guess: SortedMap<Server, Option<Index>>,
     /// The guesses that each follower rejected in each term.
     rejected: SortedMap<(Server, Term), Vec<Index>>,
     /// For each follower, how many of its hints allowed the leader to skip entries, and how many did not.
@@ -33,7 +33,7 @@ struct Link {
     /// The indexes of the entries sent in that term.
     sent: SortedMap<Index, ()>,
     /// For each message that has not been sent yet, its previous index if that is a guess.
-    waiting: VecDeque<Option<Index>>,
+    unsent_guesses: VecDeque<Option<Index>>,
     /// The guesses that have been sent.
     guesses: SortedMap<Stamp, Index>,
 }
@@ -43,7 +43,7 @@ impl Rejections {
         match record.event {
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
-                link.waiting.push_back(
+                link.unsent_guesses.push_back(
                     (prev_index > 0 && !link.sent.contains_key(&prev_index)).then_some(prev_index),
                 );
                 for EntryId(index, ..) in entries {
@@ -52,7 +52,7 @@ impl Rejections {
             }
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
-                if let Some(Some(guess)) = link.waiting.pop_front() {
+                if let Some(Some(guess)) = link.unsent_guesses.pop_front() {
                     link.guesses.insert(record.at, guess);
                 }
             }
@@ -60,16 +60,16 @@ impl Rejections {
                 let link = self.links.get(&(from, server)).filter(|_| kind == Kind::AppendRequest);
                 let guess =
                     link.zip(record.cause).and_then(|(link, cause)| link.guesses.get(&cause).copied());
-                self.handling.insert(server, guess);
+                self.current_guess.insert(server, guess);
             }
             Event::Send { says: Some(Says::Differ { from, .. }), .. } => {
-                let Some(Some(guess)) = self.handling.get(&server) else { return };
-                let (useful, useless) = self.hints.get_or_default(server);
-                *if from < *guess { useful } else { useless } += 1;
+                let Some(Some(guess)) = self.current_guess.get(&server) else { return };
+                let (useful_hints, useless_hints) = self.hints.get_or_default(server);
+                *if from < *guess { useful_hints } else { useless_hints } += 1;
             }
             // A rejection caused by a stale term says nothing about the logs.
             Event::AppendReject { term, .. } if record.state.is_some_and(|state| state.term == term) => {
-                let guess = self.handling.get(&server).copied().flatten();
+                let guess = self.current_guess.get(&server).copied().flatten();
                 self.rejected.get_or_default((server, term)).extend(guess);
             }
             _ => {}
@@ -94,7 +94,7 @@ impl Rejections {
 
     /// Returns whether few of this follower's hints allowed the leader to skip entries.
     pub fn gives_useless_hints(&self, follower: Server) -> bool {
-        self.hints.get(&follower).is_none_or(|(useful, useless)| useful < useless)
+        self.hints.get(&follower).is_none_or(|(useful_hints, useless_hints)| useful_hints < useless_hints)
     }
 
     /// Returns the number of different guesses in the term in which this follower rejected the most.

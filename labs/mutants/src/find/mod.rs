@@ -47,15 +47,15 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
             variables: Vec::new(),
             statements: BTreeSet::new(),
             closure_depth: 0,
-            seen: BTreeSet::new(),
-            found: &mut result,
+            seen_bodies: BTreeSet::new(),
+            file_mutants: &mut result,
         };
         for input in &signature.inputs {
             if let syn::FnArg::Typed(input) = input {
                 finder.declare(&input.pat, Some(text[input.ty.span().byte_range()].to_owned()));
             }
         }
-        finder.seen.insert(without_spaces(&text[bytes(block)]));
+        finder.seen_bodies.insert(without_spaces(&text[bytes(block)]));
         finder.visit_block(block);
         finder.mutate_tail(block);
         index += 1;
@@ -84,8 +84,8 @@ struct Finder<'a> {
     /// The number of enclosing closures and async blocks. Inside them, `return` does not exit the function.
     closure_depth: usize,
     /// The mutated bodies found so far for this function, used to skip duplicates.
-    seen: BTreeSet<String>,
-    found: &'a mut FileMutants,
+    seen_bodies: BTreeSet<String>,
+    file_mutants: &'a mut FileMutants,
 }
 
 impl Finder<'_> {
@@ -98,9 +98,9 @@ impl Finder<'_> {
         let body =
             [&self.text[self.bytes.start..range.start], &new, &self.text[range.end..self.bytes.end]].concat();
         // Two different edits may have the same result.
-        if self.seen.insert(without_spaces(&body)) {
+        if self.seen_bodies.insert(without_spaces(&body)) {
             let line = self.text[..range.start].matches('\n').count() + 1;
-            self.found.mutants.push(Mutant { kind, body: self.body, line, at: range, new });
+            self.file_mutants.mutants.push(Mutant { kind, body: self.body, line, at: range, new });
         }
     }
 
@@ -154,8 +154,8 @@ impl Finder<'_> {
         {
             let first = statement.span().byte_range();
             let second = next.span().byte_range();
-            let between = &self.text[first.end..second.start];
-            let new = [&self.text[second.clone()], between, &self.text[first.clone()]].concat();
+            let separator = &self.text[first.end..second.start];
+            let new = [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
             self.add(Kind::Swapped, first.start..second.end, new);
         }
         let is_jump =
@@ -258,15 +258,15 @@ impl Finder<'_> {
         let Some(index) = self.variables.iter().rposition(|(variable, _)| variable == name) else {
             return;
         };
-        let own_type = self.variables[index].1.clone();
-        let mut untyped = 0;
+        let variable_type = self.variables[index].1.clone();
+        let mut untyped_count = 0;
         let mut others = Vec::new();
         for (other, kind) in self.variables.iter().rev() {
-            let is_compatible = match (&own_type, kind) {
+            let is_compatible = match (&variable_type, kind) {
                 (Some(left), Some(right)) => left.trim_start_matches('&') == right.trim_start_matches('&'),
                 _ => {
-                    untyped += 1;
-                    untyped <= MAX_UNTYPED_CANDIDATES
+                    untyped_count += 1;
+                    untyped_count <= MAX_UNTYPED_CANDIDATES
                 }
             };
             if is_compatible && other != name && !others.contains(other) {

@@ -220,7 +220,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_field(&mut self, node: &'ast syn::ExprField) {
         if let syn::Member::Named(name) = &node.member {
-            let others: Vec<String> = self.names.fields_like(&name.to_string()).cloned().collect();
+            let others: Vec<String> = self.names.similar_fields(&name.to_string()).cloned().collect();
             for other in others {
                 self.replace(Kind::Name, name, other);
             }
@@ -240,7 +240,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             let names = self.names;
             let enum_name = enum_name.ident.to_string();
             let name = variant.ident.to_string();
-            for other in names.variants_like(&enum_name, &name) {
+            for other in names.similar_variants(&enum_name, &name) {
                 self.replace(Kind::Name, &variant.ident, other);
             }
         }
@@ -272,18 +272,18 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 // `Visit` requires the tree and the file to have the same lifetime, but this tree is local to this
                 // function.
                 let mut nested = Finder {
-                    found: &mut *self.found,
+                    file_mutants: &mut *self.file_mutants,
                     variables: self.variables.clone(),
                     bytes: self.bytes.clone(),
                     statements: BTreeSet::new(),
-                    seen: std::mem::take(&mut self.seen),
+                    seen_bodies: std::mem::take(&mut self.seen_bodies),
                     output: self.output.clone(),
                     ..*self
                 };
                 arguments.iter().for_each(|argument| nested.visit_expr(argument));
-                self.seen = nested.seen;
+                self.seen_bodies = nested.seen_bodies;
             }
-            Err(_) => self.found.not_covered.push(node.span().start().line),
+            Err(_) => self.file_mutants.not_covered.push(node.span().start().line),
         }
     }
 }

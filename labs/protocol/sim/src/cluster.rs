@@ -118,8 +118,8 @@ impl Cluster {
     pub fn history<M: Model>(&self, model: M) -> History<M> {
         let sim = self.sim.clone();
         let history = History::new(model, Rc::new(move || current_recorder(&sim)));
-        let judged = history.clone();
-        self.histories.borrow_mut().push(Box::new(move || judged.judge()));
+        let judged_history = history.clone();
+        self.histories.borrow_mut().push(Box::new(move || judged_history.judge()));
         history
     }
 

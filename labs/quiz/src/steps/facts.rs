@@ -73,8 +73,8 @@ fn add_field(facts: &mut Facts, path: &str, value: &Value, depends_on_design: bo
 
 fn add_messages(facts: &mut Facts, effects: &[&Value]) {
     for server in SERVERS {
-        let sends =
-            named(effects, "Send").filter(|send| send.field("to").is_some_and(|to| to.name() == server));
+        let sends = effects_named(effects, "Send")
+            .filter(|send| send.field("to").is_some_and(|to| to.name() == server));
         let requests: Vec<&Value> = sends.filter_map(|send| send.field("req")).collect();
         let names = list(requests.iter().map(|request| request.name()));
         add(facts, format!("requests sent to {server}"), names, server, true);
@@ -82,7 +82,7 @@ fn add_messages(facts: &mut Facts, effects: &[&Value]) {
         let qualifier = if requests.len() > 1 { "last " } else { "" };
         add_message(facts, last, &format!("the {qualifier}{} to {server}", last.name()), server, true);
     }
-    if let Some(reply) = named(effects, "Reply").find_map(|reply| reply.field("rep")) {
+    if let Some(reply) = effects_named(effects, "Reply").find_map(|reply| reply.field("rep")) {
         add_message(facts, reply, "the reply", "reply", false);
     }
 }
@@ -98,19 +98,20 @@ fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
     for (effect, label) in [("SetTimer", "timers set"), ("StopTimer", "timers stopped")] {
         // Neither the order nor a repetition makes a difference.
         let mut timers: Vec<&str> =
-            named(effects, effect).filter_map(Value::first).map(Value::name).collect();
+            effects_named(effects, effect).filter_map(Value::first).map(Value::name).collect();
         timers.sort_unstable();
         timers.dedup();
         add(facts, label.to_owned(), list(timers), label, true);
     }
-    let applied = list(named(effects, "Apply").filter_map(|apply| apply.field("index")));
+    let applied = list(effects_named(effects, "Apply").filter_map(|apply| apply.field("index")));
     add(facts, "indexes of the commands applied".to_owned(), applied, "applied", false);
-    let restored = list(named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
+    let restored =
+        list(effects_named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
     add(facts, "index of the snapshot delivered".to_owned(), restored, "applied", false);
-    let answers = named(effects, "Answer").chain(named(effects, "Settled"));
+    let answers = effects_named(effects, "Answer").chain(effects_named(effects, "Settled"));
     let results = list(answers.filter_map(|answer| answer.field("result")));
     add(facts, "result returned to the caller".to_owned(), results, "answer", false);
-    let writes = named(effects, "Write").filter_map(Value::first).map(Value::name);
+    let writes = effects_named(effects, "Write").filter_map(Value::first).map(Value::name);
     add(facts, "writes, in order".to_owned(), list(writes), "disk", true);
     let mut order: Vec<&str> = effects.iter().map(|effect| effect.name()).collect();
     order.retain(|name| ["Write", "Send", "Reply"].contains(name));
@@ -120,7 +121,7 @@ fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
     }
 }
 
-fn named<'a>(effects: &[&'a Value], name: &str) -> impl Iterator<Item = &'a Value> {
+fn effects_named<'a>(effects: &[&'a Value], name: &str) -> impl Iterator<Item = &'a Value> {
     effects.iter().copied().filter(move |effect| effect.name() == name)
 }
 

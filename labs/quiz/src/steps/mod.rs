@@ -74,7 +74,7 @@ pub struct StepQuiz {
     replay: Replay,
     rng: Rng,
     /// How many questions were about each function, kind of input, and fact.
-    used: BTreeMap<String, usize>,
+    use_counts: BTreeMap<String, usize>,
     used_steps: BTreeSet<usize>,
 }
 
@@ -104,8 +104,16 @@ impl StepQuiz {
         replay: Replay,
         seed: u64,
     ) -> StepQuiz {
-        let (used, used_steps) = Default::default();
-        StepQuiz { sources, versions, table, replay, rng: Rng::with_seed(seed), used, used_steps }
+        let (use_count, used_steps) = Default::default();
+        StepQuiz {
+            sources,
+            versions,
+            table,
+            replay,
+            rng: Rng::with_seed(seed),
+            use_counts: use_count,
+            used_steps,
+        }
     }
 
     /// Creates question `number`, counting from 1. Returns `None` if there are no more questions.
@@ -126,7 +134,7 @@ impl StepQuiz {
                 if self.is_repeatable(step, &versions)? {
                     let function = self.versions[version - 1].change.function.clone();
                     for topic in [function, self.table.steps[step].kind(), without_numbers(&label)] {
-                        *self.used.entry(topic).or_default() += 1;
+                        *self.use_counts.entry(topic).or_default() += 1;
                     }
                     return Ok(Some(question));
                 }
@@ -149,7 +157,7 @@ impl StepQuiz {
         let steps = (0..self.table.steps.len()).filter(|step| !self.used_steps.contains(step));
         let pairs = steps.flat_map(|step| (1..=self.versions.len()).map(move |version| (step, version)));
         let mut pairs: Vec<_> = pairs.filter(|(step, version)| self.table.differs(*step, *version)).collect();
-        let unusual: BTreeSet<(usize, &str)> = pairs
+        let unusual_pairs: BTreeSet<(usize, &str)> = pairs
             .iter()
             .map(|(step, version)| (*step, &self.versions[version - 1]))
             .filter(|(_, version)| version.origin == Origin::Reference)
@@ -167,16 +175,16 @@ impl StepQuiz {
         let mut ranks = BTreeMap::new();
         pairs.sort_by_cached_key(|(step, number)| {
             let Version { change, origin } = &self.versions[number - 1];
-            let is_usual = !unusual.contains(&(*step, change.function.as_str()));
+            let is_usual = !unusual_pairs.contains(&(*step, change.function.as_str()));
             let rank = *ranks.entry(&change.function).or_insert_with(|| rng.u32(..));
-            let used = self.times_used(&change.function) + inputs[*step];
-            (used, is_usual, *origin != Origin::Reference, rank)
+            let use_count = self.times_used(&change.function) + inputs[*step];
+            (use_count, is_usual, *origin != Origin::Reference, rank)
         });
         pairs
     }
 
     fn times_used(&self, topic: &str) -> usize {
-        self.used.get(topic).copied().unwrap_or(0)
+        self.use_counts.get(topic).copied().unwrap_or(0)
     }
 
     /// Creates a question about a fact that `version` changes. `shape` is a random number that must stay the same until a
@@ -201,20 +209,23 @@ impl StepQuiz {
             .filter(|version| self.table.differs(step, *version) && is_usable(version));
         let mut alternatives = self.alternatives(step, &facts, Vec::from_iter(others));
         alternatives.retain(is_suitable);
-        let pair = |firsts: &[Alternative], seconds: &[Alternative]| {
+        let pair = |left_candidates: &[Alternative], right_candidates: &[Alternative]| {
             let are_independent = |left: &Alternative, right: &Alternative| {
                 facts[&left.label].group != facts[&right.label].group
                     && without_numbers(&left.label) != without_numbers(&right.label)
             };
-            firsts.iter().find_map(|left| {
-                Some([left.clone(), seconds.iter().find(|right| are_independent(left, right))?.clone()])
+            left_candidates.iter().find_map(|left| {
+                Some([
+                    left.clone(),
+                    right_candidates.iter().find(|right| are_independent(left, right))?.clone(),
+                ])
             })
         };
         if kind != Kind::WhatIf {
-            let pair_to_ask = pair(&changed, &changed)
+            let question_pair = pair(&changed, &changed)
                 .filter(|_| is_reference)
                 .or_else(|| pair(&changed, &alternatives))?;
-            return Some(self.outcome_question(step, 0, &facts, pair_to_ask, kind != Kind::Raft));
+            return Some(self.outcome_question(step, 0, &facts, question_pair, kind != Kind::Raft));
         }
         // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value would always be correct.
         let after = self.table.facts(step, version)?.clone();
@@ -223,9 +234,10 @@ impl StepQuiz {
             alternative.value = facts[&alternative.label].value.clone();
             alternative.version = 0;
         }
-        let [firsts, seconds] = [1, 2].map(|bit| if shape & bit == 0 { &alternatives } else { &changed });
-        let pair_to_ask = pair(firsts, seconds)?;
-        Some(self.outcome_question(step, version, &after, pair_to_ask, true))
+        let [left_candidates, right_candidates] =
+            [1, 2].map(|bit| if shape & bit == 0 { &alternatives } else { &changed });
+        let question_pair = pair(left_candidates, right_candidates)?;
+        Some(self.outcome_question(step, version, &after, question_pair, true))
     }
 
     /// Returns the values that these versions produce instead of those in `facts`, best first.
@@ -267,13 +279,13 @@ impl StepQuiz {
         step: usize,
         correct: usize,
         facts: &Facts,
-        mut pair_to_ask: [Alternative; 2],
+        mut question_pair: [Alternative; 2],
         is_about_own_code: bool,
     ) -> Draft {
-        let label = pair_to_ask[0].label.clone();
-        self.rng.shuffle(&mut pair_to_ask);
+        let label = question_pair[0].label.clone();
+        self.rng.shuffle(&mut question_pair);
         // The order of the values must not reveal which one is correct.
-        let [first, second] = pair_to_ask.each_ref().map(|alternative| {
+        let [first, second] = question_pair.each_ref().map(|alternative| {
             let mut values =
                 [(&facts[&alternative.label].value, None), (&alternative.value, Some(alternative))];
             self.rng.shuffle(&mut values);
@@ -288,7 +300,7 @@ impl StepQuiz {
                 Choice { text: format!("{}; {}", first.0, second.0), why: explanation }
             })
             .collect();
-        let mut versions = vec![correct, pair_to_ask[0].version, pair_to_ask[1].version];
+        let mut versions = vec![correct, question_pair[0].version, question_pair[1].version];
         versions.retain(|version| *version != 0);
         let mut question = self.blank_question(step, correct, &versions);
         let server = &self.table.steps[step].server;
@@ -321,10 +333,10 @@ impl StepQuiz {
         &mut self,
         step: usize,
         facts: &Facts,
-        deciding: Alternative,
+        deciding_fact: Alternative,
         position: usize,
     ) -> Option<Draft> {
-        let Alternative { label, value, version: correct } = deciding;
+        let Alternative { label, value, version: correct } = deciding_fact;
         let is_harmless = |number: &usize| {
             self.versions[number - 1].origin == Origin::Deletion
                 && self.table.facts(step, *number).is_some_and(|other| other.get(&label) == facts.get(&label))
@@ -333,8 +345,8 @@ impl StepQuiz {
         self.rng.shuffle(&mut versions);
         // The best wrong choices also matter in this step, or are at least in the same function.
         let function = &self.versions[correct - 1].change.function;
-        let is_elsewhere = |number: usize| self.versions[number - 1].change.function != *function;
-        versions.sort_by_key(|number| (!self.table.differs(step, *number), is_elsewhere(*number)));
+        let is_in_other_function = |number: usize| self.versions[number - 1].change.function != *function;
+        versions.sort_by_key(|number| (!self.table.differs(step, *number), is_in_other_function(*number)));
         let change = |number: &usize| &self.versions[number - 1].change;
         let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change)?;
         let (choices, index) =

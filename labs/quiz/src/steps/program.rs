@@ -98,7 +98,7 @@ impl StepProgram {
         while !remaining.is_empty() {
             table.read(&self.output(&remaining, step)?);
             // If a version has crashed the program, continue with the next one.
-            let last_index = remaining.iter().position(|version| Some(*version) == table.last_begun);
+            let last_index = remaining.iter().position(|version| Some(*version) == table.last_started);
             let Some(last_index) = last_index.filter(|_| table.outcome(0, 0).is_some()) else {
                 let problem = table
                     .panic

@@ -39,7 +39,7 @@ pub struct Table {
     /// For each version, the ID of each step's outcome. Version 0 is the unchanged code.
     versions: BTreeMap<usize, Vec<String>>,
     /// The version that was started last.
-    pub last_begun: Option<usize>,
+    pub last_started: Option<usize>,
     /// The message with which the unchanged code panics.
     pub panic: Option<String>,
 }
@@ -48,7 +48,7 @@ impl Table {
     /// Adds the output of one run of the program. Ignores all other lines.
     pub fn read(&mut self, output: &str) {
         self.steps.clear();
-        self.last_begun = None;
+        self.last_started = None;
         for line in output.lines().filter_map(|line| line.strip_prefix(PREFIX)) {
             match line.split('\t').collect::<Vec<_>>()[..] {
                 ["step", number, server, core, input] => self.steps.push(Step {
@@ -62,7 +62,7 @@ impl Table {
                         Outcome { core: core.into(), effects: effects.into(), facts: OnceCell::new() };
                     self.outcomes.insert(id.to_owned(), outcome);
                 }
-                ["begin", version] => self.last_begun = version.parse().ok(),
+                ["begin", version] => self.last_started = version.parse().ok(),
                 ["version", version, ids] => {
                     let ids = ids.split(' ').map(str::to_owned).collect();
                     self.versions.extend(version.parse().ok().map(|version| (version, ids)));
@@ -132,32 +132,33 @@ impl Step {
 
 /// Formats a struct's fields: the short ones share a line, and the empty ones are only named.
 fn fields(value: &Value) -> String {
-    let mut short = Vec::new();
-    let mut long = Vec::new();
-    let mut empty = Vec::new();
+    let mut short_fields = Vec::new();
+    let mut long_fields = Vec::new();
+    let mut empty_fields = Vec::new();
     for (name, value) in value.items() {
         let name = name.as_deref().unwrap_or_default();
         match value {
-            Value::Group { .. } if value.is_empty() => empty.push(name),
+            Value::Group { .. } if value.is_empty() => empty_fields.push(name),
             Value::Group { name: kind, .. } if kind != "Some" || value.to_string().contains(' ') => {
                 let is_map_of_structs =
                     kind.is_empty() && value.first().is_some_and(|first| first.items().len() > 2);
                 match value.items() {
                     items @ [(Some(_), _), ..] if is_map_of_structs => {
-                        long.extend(items.iter().map(|(key, value)| {
+                        long_fields.extend(items.iter().map(|(key, value)| {
                             format!("{name}[{}]: {value}", key.as_deref().unwrap_or_default())
                         }))
                     }
-                    _ => long.push(format!("{name}: {value}")),
+                    _ => long_fields.push(format!("{name}: {value}")),
                 }
             }
-            _ => short.push(format!("{name}: {value}")),
+            _ => short_fields.push(format!("{name}: {value}")),
         }
     }
     // The configuration is the same in every question.
-    long.sort_by_key(|text| text.starts_with("config: "));
-    let empty = (!empty.is_empty()).then(|| format!("empty or zero: {}", empty.join(", ")));
-    let lines = [short.join(", ")].into_iter().chain(long).chain(empty);
+    long_fields.sort_by_key(|text| text.starts_with("config: "));
+    let empty_fields =
+        (!empty_fields.is_empty()).then(|| format!("empty or zero: {}", empty_fields.join(", ")));
+    let lines = [short_fields.join(", ")].into_iter().chain(long_fields).chain(empty_fields);
     lines.filter(|text| !text.is_empty()).map(|text| line(&text)).collect()
 }
 

@@ -85,14 +85,14 @@ impl Value {
 impl fmt::Display for Value {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Value::Group { name, bracket, items } = self else { return formatter.write_str(self.name()) };
-        let special = match name.as_str() {
+        let custom_format = match name.as_str() {
             "Some" => self.first().map(Value::to_string),
             "Log" => self.format_log(),
             "Entry" => self.format_entry(),
             _ => None,
         };
-        if let Some(special) = special {
-            return formatter.write_str(&special);
+        if let Some(custom_format) = custom_format {
+            return formatter.write_str(&custom_format);
         }
         let is_shown = |(_, value): &&(Option<String>, Value)| name != "Membership" || !value.is_empty();
         let items = items.iter().filter(is_shown).map(|(key, value)| match key {
@@ -106,7 +106,7 @@ impl fmt::Display for Value {
         match bracket {
             '{' if is_obvious || name.is_empty() => write!(formatter, "{{{items}}}"),
             '{' => write!(formatter, "{name} {{{items}}}"),
-            _ => write!(formatter, "{name}{bracket}{items}{}", closing(*bracket)),
+            _ => write!(formatter, "{name}{bracket}{items}{}", closing_bracket(*bracket)),
         }
     }
 }
@@ -114,7 +114,7 @@ impl fmt::Display for Value {
 const OBVIOUS_NAMES: [&str; 9] =
     ["Config", "Conflict", "Durable", "Hard", "Incoming", "Membership", "Progress", "Saved", "Snap"];
 
-fn closing(bracket: char) -> char {
+fn closing_bracket(bracket: char) -> char {
     match bracket {
         '(' => ')',
         '[' => ']',
@@ -130,7 +130,7 @@ fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
     *rest = &rest[1..];
     let mut items = Vec::new();
     loop {
-        if let Some(after) = rest.trim_start().strip_prefix(closing(bracket)) {
+        if let Some(after) = rest.trim_start().strip_prefix(closing_bracket(bracket)) {
             *rest = after.trim_start();
             return Some(Value::Group { name, bracket, items });
         }

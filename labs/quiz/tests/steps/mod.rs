@@ -1,6 +1,6 @@
 //! Tests questions about single steps, using the output of an invented core with the fields `a` to `d`.
 
-use super::generated;
+use super::generated_mutant;
 use fastrand::Rng;
 use labs::error::CliError;
 use labs::files::Files;
@@ -32,7 +32,7 @@ fn fields(step: usize, version: usize) -> [usize; 4] {
 }
 
 /// Returns the program's output for these steps. `hidden` is added to one field, like state outside the core.
-fn table(steps: &[usize], hidden: usize) -> Table {
+fn table(steps: &[usize], hidden_state: usize) -> Table {
     let mut lines = Vec::new();
     for step in steps {
         lines.push(format!("step\t{step}\ts1\tCore {{ seen: {step} }}\tInput{step}"));
@@ -42,7 +42,7 @@ fn table(steps: &[usize], hidden: usize) -> Table {
         for step in steps {
             let [a, b, c, d] = fields(*step, version);
             ids.push(format!("{a}-{b}-{c}-{d}"));
-            let core = format!("Core {{ a: {a}, b: {b}, c: {c}, d: {} }}", d + hidden);
+            let core = format!("Core {{ a: {a}, b: {b}, c: {c}, d: {} }}", d + hidden_state);
             lines.push(format!("outcome\t{a}-{b}-{c}-{d}\t{core}\t[]"));
         }
         lines.push(format!("version\t{version}\t{}", ids.join(" ")));
@@ -54,16 +54,18 @@ fn table(steps: &[usize], hidden: usize) -> Table {
     table
 }
 
-fn quiz(seed: u64, hidden: usize) -> StepQuiz {
+fn quiz(seed: u64, hidden_state: usize) -> StepQuiz {
     let version = |line: usize| {
         let mutant = Mutant { kind: Kind::Removed, body: 0, line, at: 0..0, new: String::new() };
-        let change =
-            GeneratedMutant { function: format!("f{}", line % 3), ..generated("core.rs", "lab2b", mutant) };
+        let change = GeneratedMutant {
+            function: format!("f{}", line % 3),
+            ..generated_mutant("core.rs", "lab2b", mutant)
+        };
         Version { change, origin: if line == REFERENCE { Origin::Reference } else { Origin::Deletion } }
     };
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let sources = Sources::read(&root, &Files::new()).expect("the workspace lists students' files");
-    let replay = Box::new(move |_: &[usize], step| Ok::<_, CliError>(table(&[step], hidden)));
+    let replay = Box::new(move |_: &[usize], step| Ok::<_, CliError>(table(&[step], hidden_state)));
     let full_table = table(&Vec::from_iter(0..STEPS), 0);
     StepQuiz::new(sources, (1..=REFERENCE).map(version).collect(), full_table, replay, seed)
 }
@@ -79,8 +81,9 @@ fn number_after(text: &str, before: &str) -> Option<usize> {
 
 /// Whether every statement about a field in this text is true after the step.
 fn is_true(text: &str, step: usize, version: usize) -> bool {
-    let mut stated = ["`a`: ", "`b`: ", "`c`: ", "`d`: "].into_iter().zip(fields(step, version));
-    stated.all(|(label, value)| number_after(text, label).is_none_or(|stated| stated == value))
+    let mut labeled_fields = ["`a`: ", "`b`: ", "`c`: ", "`d`: "].into_iter().zip(fields(step, version));
+    labeled_fields
+        .all(|(label, value)| number_after(text, label).is_none_or(|labeled_fields| labeled_fields == value))
 }
 
 #[test]
@@ -92,11 +95,12 @@ fn exactly_one_choice_follows_from_what_a_question_shows() {
             let question = ask(&mut quiz, number);
             let step = number_after(&question.before, "seen: ").expect("the state is shown");
             let deleted_line = number_after(&question.text, "core.rs:").unwrap_or(0);
-            let is_right = |text: &str| match number_after(text, "core.rs:") {
+            let is_correct = |text: &str| match number_after(text, "core.rs:") {
                 Some(deleted) => is_true(&question.text, step, 0) && !is_true(&question.text, step, deleted),
                 None => is_true(text, step, deleted_line),
             };
-            let right = (0..question.choices.len()).filter(|index| is_right(&question.choices[*index].text));
+            let right =
+                (0..question.choices.len()).filter(|index| is_correct(&question.choices[*index].text));
             assert_eq!(Vec::from_iter(right), [question.right], "{question:#?}");
             positions.insert(question.right);
         }
@@ -184,6 +188,6 @@ fn debug_output_is_parsed_without_loss_and_other_text_never_panics() {
         assert_eq!(value.to_string().replace(' ', ""), text.replace(' ', ""));
         Value::parse(&random_text(&mut rng)).to_string();
     }
-    let deep = "[".repeat(100_000);
-    assert_eq!(Value::parse(&deep), Value::Atom(deep));
+    let deeply_nested = "[".repeat(100_000);
+    assert_eq!(Value::parse(&deeply_nested), Value::Atom(deeply_nested));
 }

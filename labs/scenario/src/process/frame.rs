@@ -27,7 +27,7 @@ pub(super) const ENDED: u8 = 4;
 pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Result<()> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     if length > MAX_CONTENT_BYTES {
-        return Err(too_long());
+        return Err(too_long_error());
     }
     let mut frame = Vec::with_capacity(HEADER_BYTES + length);
     frame.extend_from_slice(&(length as u32).to_le_bytes());
@@ -36,7 +36,7 @@ pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::R
     stream.write_all(&frame)
 }
 
-fn too_long() -> io::Error {
+fn too_long_error() -> io::Error {
     io::Error::new(ErrorKind::InvalidData, format!("the frame is longer than {MAX_CONTENT_BYTES} bytes"))
 }
 
@@ -60,7 +60,7 @@ impl Reader {
             if let Some((header, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
                 if length > MAX_CONTENT_BYTES {
-                    return Err(too_long());
+                    return Err(too_long_error());
                 }
                 if let Some(content) = rest.get(..length) {
                     let frame = (header[4], content.to_vec());

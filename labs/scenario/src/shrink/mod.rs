@@ -38,7 +38,7 @@ struct Attempt {
     message: String,
     events: u64,
     virtual_ns: u64,
-    trouble: FaultLog,
+    fault_log: FaultLog,
 }
 
 impl Attempt {
@@ -46,9 +46,9 @@ impl Attempt {
         RunSize {
             events: self.events,
             virtual_ns: self.virtual_ns,
-            faults: self.trouble.faults.len() as u64,
-            losses: self.trouble.losses.len() as u64,
-            clients: clients(&self.trouble).len() as u64,
+            faults: self.fault_log.faults.len() as u64,
+            losses: self.fault_log.losses.len() as u64,
+            clients: clients(&self.fault_log).len() as u64,
         }
     }
 }
@@ -99,8 +99,8 @@ pub(crate) fn shrink(
     let Search { plan, best, runs, .. } = search;
     thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed))
         .context("the shrunk run is not reproducible")?;
-    let mut faults = best.trouble.faults.clone();
-    faults.extend(best.trouble.losses.iter().map(Loss::as_fault));
+    let mut faults = best.fault_log.faults.clone();
+    faults.extend(best.fault_log.losses.iter().map(Loss::as_fault));
     faults.sort_by_key(|fault| fault.t_ns);
     Ok(ShrunkLine {
         scenario: scenario.name.to_owned(),
@@ -120,8 +120,8 @@ pub(crate) fn shrink(
 /// Returns the kind of failure if the run can be shrunk.
 fn failure_kind(scenario: &Scenario, seed: u64) -> anyhow::Result<CauseKind> {
     let name = scenario.name;
-    let judged = run_and_judge(scenario, seed, Repeat::Failing, &Traces::None);
-    let cause = match (judged.verdict, judged.cause) {
+    let judged_run = run_and_judge(scenario, seed, Repeat::Failing, &Traces::None);
+    let cause = match (judged_run.verdict, judged_run.cause) {
         (RunVerdict::NotReproducible, _) => {
             bail!(
                 "cannot shrink {name}: every run with seed {seed} is different. Run `cargo labs replay \
@@ -158,7 +158,7 @@ fn try_plan(scenario: &Scenario, seed: u64, plan: &Plan) -> Option<Attempt> {
         message: failure.map_or_else(String::new, |failure| failure.message().to_owned()),
         events: run.records.len() as u64,
         virtual_ns: run.virtual_ns,
-        trouble: run.trouble,
+        fault_log: run.fault_log,
     })
 }
 
@@ -213,25 +213,25 @@ impl Search<'_> {
     }
 
     fn reduce_clients(&mut self) {
-        let candidates = clients(&self.best.trouble);
+        let candidates = clients(&self.best.fault_log);
         let plan = self.plan.clone();
         let plan_with = |kept: &[u32]| {
-            let idle: BTreeSet<u32> =
+            let idle_clients: BTreeSet<u32> =
                 candidates.iter().copied().filter(|client| !kept.contains(client)).collect();
-            Plan { idle_clients: &plan.idle_clients | &idle, ..plan.clone() }
+            Plan { idle_clients: &plan.idle_clients | &idle_clients, ..plan.clone() }
         };
         let kept = ddmin(&candidates, |kept| self.evaluate(&plan_with(kept)).is_some());
         self.adopt(plan_with(&kept));
     }
 
     fn reduce_faults(&mut self) {
-        let numbers: Vec<u64> = self.best.trouble.faults.iter().map(|fault| fault.number).collect();
+        let numbers: Vec<u64> = self.best.fault_log.faults.iter().map(|fault| fault.number).collect();
         let plan = self.plan.clone();
         self.minimize(&numbers, |faults| Plan { faults: Some(faults), ..plan.clone() });
     }
 
     fn reduce_losses(&mut self) {
-        let numbers: Vec<u64> = self.best.trouble.losses.iter().map(|loss| loss.number).collect();
+        let numbers: Vec<u64> = self.best.fault_log.losses.iter().map(|loss| loss.number).collect();
         let plan = self.plan.clone();
         self.minimize(&numbers, |losses| Plan { losses: Some(losses), ..plan.clone() });
     }

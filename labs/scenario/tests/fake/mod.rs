@@ -40,13 +40,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 /// Returns the scenarios that can be shrunk, followed by all others.
 pub(crate) fn shrinkable_scenarios() -> Vec<Scenario> {
     let never_as_expected = |seed| troubled::with_expectation("never_as_expected", seed, false);
-    let mut shrinkable = vec![
+    let mut shrinkable_list = vec![
         Scenario { rules: &[], ..scenario("lab2c_01_troubled", troubled::with_faults) },
         Scenario { rules: &[], ..scenario("lab2c_02_expects_trouble", troubled::expects_faults) },
         Scenario { rules: &[], ..scenario("lab2c_03_never_as_expected", never_as_expected) },
     ];
-    shrinkable.extend(scenarios());
-    shrinkable
+    shrinkable_list.extend(scenarios());
+    shrinkable_list
 }
 
 fn scenario(name: &'static str, run: fn(u64) -> Run) -> Scenario {
@@ -62,13 +62,13 @@ fn scenario(name: &'static str, run: fn(u64) -> Run) -> Scenario {
     }
 }
 
-fn judged(name: &str, seed: u64, trace: Trace, ending: Ending) -> Run {
+fn judged_run(name: &str, seed: u64, trace: Trace, ending: Ending) -> Run {
     let scripted = if name == "nobody_leads" { vec![S1, S2] } else { vec![] };
     Run::from_records(Header { scripted, ..trace::header(name, seed) }, trace.records, ending)
 }
 
 fn first_leader(seed: u64) -> Run {
-    judged("first_leader", seed, Trace::elected(seed), Ending::Completed)
+    judged_run("first_leader", seed, Trace::elected(seed), Ending::Completed)
 }
 
 /// Only every twelfth seed gets as far as an election.
@@ -77,7 +77,7 @@ fn rarely_elects(seed: u64) -> Run {
     if !seed.is_multiple_of(12) {
         trace.records.truncate(3);
     }
-    judged("rarely_exercised", seed, trace, Ending::Completed)
+    judged_run("rarely_exercised", seed, trace, Ending::Completed)
 }
 
 /// s3, which has never heard of term 1, declares itself leader of that term.
@@ -86,7 +86,7 @@ fn two_leaders(seed: u64) -> Run {
     if seed >= 3 {
         trace.push(S3, Event::CoordElected { server_id: S3, term: 1 }, leader(1, S3), None);
     }
-    judged("two_leaders", seed, trace, Ending::Completed)
+    judged_run("two_leaders", seed, trace, Ending::Completed)
 }
 
 fn stays_leader(seed: u64) -> Run {
@@ -100,7 +100,7 @@ fn stays_leader(seed: u64) -> Run {
     let expected = "The first leader should lead for 2 s more, since nothing failed.";
     let witnesses = vec![Witness { at, note: "s1 learns of term 2 here".to_owned() }];
     let expectation = unmet("§5.2", "s1 led term 1 for 0.2 s only", expected, witnesses);
-    judged("stays_leader", seed, trace, Ending::Expectation(expectation))
+    judged_run("stays_leader", seed, trace, Ending::Expectation(expectation))
 }
 
 fn stub(seed: u64) -> Run {
@@ -108,27 +108,27 @@ fn stub(seed: u64) -> Run {
         what: "lab2a: become_leader: you lead: send heartbeats at once (§5.2)".to_owned(),
         place: "raft/src/core/election.rs:72".to_owned(),
     };
-    judged("stub", seed, Trace::elected(seed), Ending::Aborted(Abort::NotImplemented(stub)))
+    judged_run("stub", seed, Trace::elected(seed), Ending::Aborted(Abort::NotImplemented(stub)))
 }
 
 fn panics(seed: u64) -> Run {
-    panicked("index out of bounds: the len is 3 but the index is 3", "raft/src/core/election.rs:88", seed)
+    panicked_run("index out of bounds: the len is 3 but the index is 3", "raft/src/core/election.rs:88", seed)
 }
 
 /// A server's driver panics with this message if the core's effects are invalid.
 fn invalid_effect(seed: u64) -> Run {
     let message = "the core of s2 returned invalid output: it answered a call twice";
-    panicked(message, "raft/src/driver.rs:146", seed)
+    panicked_run(message, "raft/src/driver.rs:146", seed)
 }
 
-fn panicked(message: &str, location: &str, seed: u64) -> Run {
+fn panicked_run(message: &str, location: &str, seed: u64) -> Run {
     let panic = Abort::Panic {
         node: Node::Server(S2),
         t_ns: 420_000_000,
         message: message.into(),
         place: location.into(),
     };
-    judged("panics", seed, Trace::elected(seed), Ending::Aborted(panic))
+    judged_run("panics", seed, Trace::elected(seed), Ending::Aborted(panic))
 }
 
 fn kit_panics(seed: u64) -> Run {
@@ -145,7 +145,7 @@ fn nondeterministic(seed: u64) -> Run {
     trace.push(S3, timeout, follower(0, None, None), None);
     trace.push(S3, Event::PreVoteRequest { server_id: S3, term }, follower(0, None, None), None);
     let message = "After 60 s the scenario still waits for a leader of a term above 1.".to_owned();
-    judged("unsteady", seed, trace, Ending::Aborted(Abort::TimeUp(message)))
+    judged_run("unsteady", seed, trace, Ending::Aborted(Abort::TimeUp(message)))
 }
 
 /// The run passes, but no two runs are the same.
@@ -154,14 +154,14 @@ fn passes_nondeterministically(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     let last = trace.records.last_mut().expect("the trace of an election has records");
     last.t_ns += CLOCK.fetch_add(1, Ordering::Relaxed);
-    judged("passes_unsteadily", seed, trace, Ending::Completed)
+    judged_run("passes_unsteadily", seed, trace, Ending::Completed)
 }
 
 /// s3 repeatedly starts elections. Its last records are heartbeats.
 fn no_leader(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     let initial = follower(0, None, None);
-    let following = follower(1, None, Some(S1));
+    let follower_state = follower(1, None, Some(S1));
     for _ in 0..6 {
         trace.push(S3, Event::CoordFail { server_id: S3 }, initial, None);
         trace.push(S3, Event::PreVoteRequest { server_id: S3, term: 1 }, initial, None);
@@ -170,12 +170,12 @@ fn no_leader(seed: u64) -> Run {
     for _ in 0..9 {
         let sent_at = trace.push(S1, trace::send(Kind::AppendRequest, S3, 1, None), leader(1, S1), None);
         let recv = trace::recv(Kind::AppendRequest, S1, 1, vec![Timer::Election]);
-        let at = trace.push(S3, recv, following, Some(sent_at));
+        let at = trace.push(S3, recv, follower_state, Some(sent_at));
         witnesses = vec![Witness { at, note: "follows in term 1, under s1".to_owned() }];
     }
     let expectation =
         unmet("§5.2", "After 5 s, s3 leads no term", "s3 should have won an election.", witnesses);
-    judged("nobody_leads", seed, trace, Ending::Expectation(expectation))
+    judged_run("nobody_leads", seed, trace, Ending::Expectation(expectation))
 }
 
 /// Takes longer than the minimum value of `RAFTLAB_PATIENCE`.
@@ -188,7 +188,7 @@ fn slow(seed: u64) -> Run {
 
 fn deadlock(seed: u64) -> Run {
     let message = "The run is deadlocked: s1 waits for a message, but none is in transit.".to_owned();
-    judged("deadlock", seed, Trace::elected(seed), Ending::Aborted(Abort::Deadlock(message)))
+    judged_run("deadlock", seed, Trace::elected(seed), Ending::Aborted(Abort::Deadlock(message)))
 }
 
 /// Prints text, as students do when debugging.

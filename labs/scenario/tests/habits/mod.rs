@@ -198,12 +198,12 @@ fn external_waits_are_not_judged() {
         let arguments = ["--names", name, "--seed", "1"];
         run_machine_mode(&arguments, &[("RAFTLAB_STILL", "1")], traces.path()).remove(0)
     };
-    let always = run("outside_always");
-    let report = always.report.unwrap_or_default();
-    assert_eq!(always.verdict, RunVerdict::NotJudged, "{report}");
-    assert_eq!(always.cause.map(|cause| cause.kind), Some(CauseKind::NotJudged));
+    let always_waiting = run("outside_always");
+    let report = always_waiting.report.unwrap_or_default();
+    assert_eq!(always_waiting.verdict, RunVerdict::NotJudged, "{report}");
+    assert_eq!(always_waiting.cause.map(|cause| cause.kind), Some(CauseKind::NotJudged));
     assert_contains(&report, "no progress for 1 s of real time");
     assert_contains(&report, "attempted twice");
-    let once = run("outside_once");
-    assert_eq!(once.verdict, RunVerdict::Pass, "{:?}", once.report);
+    let waiting_once = run("outside_once");
+    assert_eq!(waiting_once.verdict, RunVerdict::Pass, "{:?}", waiting_once.report);
 }

@@ -24,9 +24,9 @@ fn code(source: &str, function: &str) -> String {
 fn section(text: &mut String, habit: &Habit, source: &str) {
     let summary = habit.scenario.sentence.trim_end_matches('.');
     let code = code(source, habit.function);
-    let unprotected = habit.unprotected;
+    let unprotected_effect = habit.unprotected_effect;
     text.push_str(&format!(
-        "\n### {summary}\n\n```rust\n{code}```\n\n*Without protection:* {unprotected}\n\n*In the labs:*"
+        "\n### {summary}\n\n```rust\n{code}```\n\n*Without protection:* {unprotected_effect}\n\n*In the labs:*"
     ));
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct Habit {
     /// The name of the function that demonstrates the habit.
     pub(crate) function: &'static str,
     /// The effect if runs are not protected.
-    pub(crate) unprotected: &'static str,
+    pub(crate) unprotected_effect: &'static str,
     /// How the run fails. `None` for a harmless habit.
     pub(crate) failure: Option<CauseKind>,
 }
@@ -54,7 +54,7 @@ macro_rules! habit {
                 run: |seed| $crate::habits::suite::run($name, seed, $function),
             },
             function: stringify!($function),
-            unprotected: $unprotected,
+            unprotected_effect: $unprotected,
             failure: $failure,
         }
     };
@@ -94,13 +94,13 @@ impl Echo for EchoServer {
             let received =
                 Event::Recv { kind: Kind::AppendRequest, from, term: 3, armed: vec![], says: None };
             self.0.record(received, Some(STATE), stamp);
-            self.0.record(sent(Kind::AppendReply, from), None, None);
+            self.0.record(send_event(Kind::AppendReply, from), None, None);
         }
         number
     }
 }
 
-fn sent(kind: Kind, to: Server) -> Event {
+fn send_event(kind: Kind, to: Server) -> Event {
     Event::Send { kind, to, term: 3, votes_for: None, match_index: None, says: None }
 }
 
@@ -152,7 +152,7 @@ async fn work<T: Future<Output = u64>>(turn: Turn, habit: fn(Turn) -> T) {
         End::over_wire(turn.me.into(), Rc::new(move || last.last()), wire);
     for round in 0..ROUNDS {
         let number = habit(Turn { round, ..turn.clone() }).await;
-        let stamp = recorder.record(sent(Kind::AppendRequest, CALLEE), None, None);
+        let stamp = recorder.record(send_event(Kind::AppendRequest, CALLEE), None, None);
         let request = EchoRequest::Echo { number };
         // The network loses nothing, and the server never fails.
         let (cause, _) = end.call_stamped(Some(stamp), request).await.expect("the server answers");

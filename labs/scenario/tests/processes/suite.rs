@@ -67,7 +67,7 @@ fn perform(request: &str) -> String {
         "stub" => labrpc::not_implemented!("Count the votes."),
         "sleeps" => std::thread::sleep(std::time::Duration::from_secs(3)),
         "loops" => while black_box(true) {},
-        "recurses" => return deeper(black_box(1)).to_string(),
+        "recurses" => return recurse(black_box(1)).to_string(),
         "hoards" => {
             let mut buffers = Vec::new();
             while black_box(true) {
@@ -84,6 +84,6 @@ fn perform(request: &str) -> String {
 }
 
 #[allow(unconditional_recursion, reason = "tests infinite recursion")]
-fn deeper(depth: u64) -> u64 {
-    black_box(deeper(black_box(depth + 1)) + 1)
+fn recurse(depth: u64) -> u64 {
+    black_box(recurse(black_box(depth + 1)) + 1)
 }

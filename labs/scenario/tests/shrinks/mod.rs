@@ -45,7 +45,7 @@ fn last_line(arguments: &[&str]) -> Line {
     serde_json::from_str(line).expect("an output line of the machine mode")
 }
 
-fn shrunk(name: &str, seed: &str, options: &[&str]) -> ShrunkLine {
+fn shrink(name: &str, seed: &str, options: &[&str]) -> ShrunkLine {
     match last_line(&[&["shrink", "--names", name, "--seed", seed], options].concat()) {
         Line::Shrunk(shrunk) => shrunk,
         other => panic!("{other:?}"),
@@ -69,7 +69,7 @@ fn run_with_plan(name: &str, seed: &str, plan: &Plan) -> RunLine {
 }
 
 fn shrinking_removes_irrelevant_parts() {
-    let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
+    let shrunk = shrink("lab2c_01_troubled", "3", &[]);
     let numbers: Vec<u64> = shrunk.faults.iter().map(|fault| fault.number).collect();
     assert_eq!((numbers, shrunk.key.as_str()), (vec![7, 14], "E1"));
     let faults: Vec<&str> = shrunk.faults.iter().map(|fault| fault.what.as_str()).collect();
@@ -84,8 +84,8 @@ fn shrinking_removes_irrelevant_parts() {
 }
 
 fn shrunk_runs_are_reproducible() {
-    let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
-    assert_eq!(shrunk, self::shrunk("lab2c_01_troubled", "3", &[]), "the search depends only on the seed");
+    let shrunk = shrink("lab2c_01_troubled", "3", &[]);
+    assert_eq!(shrunk, self::shrink("lab2c_01_troubled", "3", &[]), "the search depends only on the seed");
     let run = run_with_plan("lab2c_01_troubled", "3", &shrunk.plan);
     assert_eq!(
         (run.verdict, run.key.as_deref(), run.events),
@@ -114,10 +114,10 @@ fn shrunk_runs_are_reproducible() {
 
 fn shrinking_does_not_change_the_cause() {
     // With no faults, every seed fails in the same way, but not for the same reason as this run.
-    let shrunk = shrunk("lab2c_02_expects_trouble", "3", &[]);
+    let shrunk = shrink("lab2c_02_expects_trouble", "3", &[]);
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (6, 1));
     assert_eq!(shrunk.key, "After # s s# did not agree.");
-    let unshrunk = self::shrunk("lab2c_03_never_as_expected", "3", &[]);
+    let unshrunk = self::shrink("lab2c_03_never_as_expected", "3", &[]);
     assert_eq!((unshrunk.before, &unshrunk.plan), (unshrunk.after, &Plan::default()));
     let note = unshrunk.note.unwrap_or_default();
     assert_contains(&note, "none of the 20 seeds after 3 passes");
@@ -149,8 +149,13 @@ fn keys_do_not_depend_on_the_seed() {
 }
 
 fn shrinking_respects_the_budget() {
-    let full = shrunk("lab2c_01_troubled", "3", &[]);
-    let limited = shrunk("lab2c_01_troubled", "3", &["--budget", "12"]);
-    assert!(limited.exhausted && limited.runs < full.runs, "{} of {}", limited.runs, full.runs);
-    assert!(limited.after.events >= full.after.events && limited.key == full.key);
+    let full = shrink("lab2c_01_troubled", "3", &[]);
+    let budget_limited = shrink("lab2c_01_troubled", "3", &["--budget", "12"]);
+    assert!(
+        budget_limited.exhausted && budget_limited.runs < full.runs,
+        "{} of {}",
+        budget_limited.runs,
+        full.runs
+    );
+    assert!(budget_limited.after.events >= full.after.events && budget_limited.key == full.key);
 }

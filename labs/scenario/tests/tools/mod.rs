@@ -14,7 +14,7 @@ tests! {
 
 /// Tools that report a failure for almost every input.
 pub(crate) const FAKE_TOOLS: Tools = Tools {
-    play: |script| Ok(unmet(script.lines().last().unwrap_or_default())),
+    play: |script| Ok(run_with_unmet_expectation(script.lines().last().unwrap_or_default())),
     presets: Vec::new,
     to_script: |_, _| anyhow::bail!("not supported here"),
     explore: |bounds, _, progress| {
@@ -31,7 +31,7 @@ pub(crate) const FAKE_TOOLS: Tools = Tools {
             source: "Figure 3".to_owned(),
             sentence: "the logs differ".to_owned(),
             script: "timeout s1 election\n".to_owned(),
-            run: Box::new(unmet("Figure 3")),
+            run: Box::new(run_with_unmet_expectation("Figure 3")),
         };
         let is_empty = bounds == "nothing";
         let reached = ExplorationProgress { states: 1, steps: u64::from(!is_empty), ..Default::default() };
@@ -57,7 +57,7 @@ fn explore_slowly(progress: &mut dyn FnMut(&ExplorationProgress)) {
 }
 
 /// Returns a run in which an expectation with this `source` is not met.
-fn unmet(source: &str) -> Run {
+fn run_with_unmet_expectation(source: &str) -> Run {
     let expectation = scenario::unmet(source, "s1's election timer is not set.", "It should be.", Vec::new());
     let line = Some("line 7: timeout s1 election".into());
     let ending = Ending::Expectation(Expectation { line, ..expectation });

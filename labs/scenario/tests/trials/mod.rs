@@ -19,14 +19,14 @@ tests! {
 
 fn behaves_like_a_test_binary() {
     let traces = temp_dir();
-    let listed = run_fake_suite(&["--list"], &[], traces.path());
-    assert_contains(&text(&listed.stdout), "lab2a_01_first_leader: test\n");
-    let passing = run_fake_suite(&["lab2a_01_first_leader", "--exact"], &[], traces.path());
-    assert!(passing.status.success());
-    assert_contains(&text(&passing.stdout), "1 passed; 0 failed");
-    let failing = run_fake_suite(&["lab2a"], &[], traces.path());
-    assert_eq!(failing.status.code(), Some(101), "the exit code is that of libtest");
-    assert_contains(&text(&failing.stdout), "2 passed; 7 failed; 0 ignored");
+    let listing = run_fake_suite(&["--list"], &[], traces.path());
+    assert_contains(&text(&listing.stdout), "lab2a_01_first_leader: test\n");
+    let passing_output = run_fake_suite(&["lab2a_01_first_leader", "--exact"], &[], traces.path());
+    assert!(passing_output.status.success());
+    assert_contains(&text(&passing_output.stdout), "1 passed; 0 failed");
+    let failing_output = run_fake_suite(&["lab2a"], &[], traces.path());
+    assert_eq!(failing_output.status.code(), Some(101), "the exit code is that of libtest");
+    assert_contains(&text(&failing_output.stdout), "2 passed; 7 failed; 0 ignored");
     let invalid = run_fake_suite(&["lab2a", "--no-such-option"], &[], traces.path());
     assert!(!invalid.status.success() && text(&invalid.stderr).contains("--no-such-option"));
 }
@@ -58,10 +58,10 @@ fn virtual_time_can_be_limited() {
         let environment = [("RAFTLAB_FAKE", "troubled"), ("RAFTLAB_LONGEST", limit)];
         text(&run_fake_suite(&arguments, &environment, traces.path()).stdout)
     };
-    let enough = run("3");
-    let short = run("1");
-    assert_contains(&enough, "\"verdict\":\"pass\"");
-    assert_contains(&short, "within the run's limit of 1 s of virtual time");
+    let within_limit = run("3");
+    let over_limit = run("1");
+    assert_contains(&within_limit, "\"verdict\":\"pass\"");
+    assert_contains(&over_limit, "within the run's limit of 1 s of virtual time");
 }
 
 /// The suite's second scenario fails for seeds 3 and above.
@@ -153,8 +153,8 @@ fn failing_runs_write_their_traces() {
         entries.filter(|file| file.path().extension().is_some_and(|extension| extension == "jsonl"));
     assert_eq!(traces_left.count(), 1);
     // If the trace cannot be written, the report is still printed and contains the error.
-    let blocked = traces.path().join("lab2a_02_two_leaders-3.jsonl");
-    let output = text(&run_fake_suite(&["lab2a_02"], &[], &blocked).stdout);
+    let blocked_path = traces.path().join("lab2a_02_two_leaders-3.jsonl");
+    let output = text(&run_fake_suite(&["lab2a_02"], &[], &blocked_path).stdout);
     assert_contains(&output, "rule        E6 (Raft Figure 3):");
     assert_contains(&output, "Cannot write the trace to");
 }

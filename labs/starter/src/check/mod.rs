@@ -18,7 +18,7 @@ use labs::files::{self, Files};
 use labs::signatures;
 use labs::student_files::{Part, StudentFiles};
 use labs::targets::{self, Workspace};
-use program::{Program, Unsolved};
+use program::{Program, UnsolvedVariant};
 use scenario::line::RunVerdict;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -36,11 +36,11 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     report(|| check_files(&course, &list))?;
-    let mut unaffected = Vec::new();
+    let mut unaffected_packages = Vec::new();
     for count in 0..=list.parts.len() {
-        report(|| check_warnings(&mut tree, list.parts.split_at(count), &unaffected))?;
+        report(|| check_warnings(&mut tree, list.parts.split_at(count), &unaffected_packages))?;
         if count == 0 {
-            unaffected = dependents_without_student_files(&tree, &list)?;
+            unaffected_packages = dependents_without_student_files(&tree, &list)?;
         }
     }
     let mut program = None;
@@ -51,8 +51,8 @@ pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
     })?;
     let Some(program) = program else { return Ok(ExitCode::FAILURE) };
     for count in 0..=list.parts.len() {
-        let (solved, unsolved) = list.parts.split_at(count);
-        report(|| check_scenarios(&program, solved, unsolved, arguments.seeds.get()))?;
+        let (solved_parts, unsolved_parts) = list.parts.split_at(count);
+        report(|| check_scenarios(&program, solved_parts, unsolved_parts, arguments.seeds.get()))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -107,15 +107,15 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
 /// part is solved, all parts are included. Skips the `unaffected` packages.
 fn check_warnings(
     tree: &mut Tree<'_>,
-    (solved, unsolved): (&[Part], &[Part]),
-    unaffected: &[String],
+    (solved_parts, unsolved_parts): (&[Part], &[Part]),
+    unaffected_packages: &[String],
 ) -> Result<String, CliError> {
-    let last = solved.last().map(|part| part.lab.as_str());
-    let through = unsolved.first().filter(|_| last.is_some()).map(|part| part.lab.as_str());
-    let handout = Handout { through, solved: last, ..Handout::default() };
+    let last = solved_parts.last().map(|part| part.lab.as_str());
+    let last_part = unsolved_parts.first().filter(|_| last.is_some()).map(|part| part.lab.as_str());
+    let handout = Handout { through: last_part, solved: last, ..Handout::default() };
     tree.write(&handout)?;
-    check_compiles(tree, unaffected)?;
-    Ok(match (last, through) {
+    check_compiles(tree, unaffected_packages)?;
+    Ok(match (last, last_part) {
         (None, _) => "stubs only: no warnings".to_owned(),
         (Some(last), Some(next)) => format!("{last} solved, {next} included: no warnings"),
         (Some(last), None) => format!("{last} solved: no warnings"),
@@ -140,24 +140,24 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
         })
     };
     let student_packages: BTreeSet<String> = packages.iter().filter(has_student_files).map(name).collect();
-    let mut affected = student_packages.clone();
+    let mut affected_packages = student_packages.clone();
     loop {
         let is_dependent = |package: &&serde_json::Value| {
             let mut dependencies = package["dependencies"].as_array().into_iter().flatten();
-            dependencies.any(|dependency| affected.contains(&name(dependency)))
+            dependencies.any(|dependency| affected_packages.contains(&name(dependency)))
         };
         let dependents: Vec<String> = packages.iter().filter(is_dependent).map(name).collect();
-        let before = affected.len();
-        affected.extend(dependents);
-        if affected.len() == before {
-            return Ok(affected.difference(&student_packages).cloned().collect());
+        let before = affected_packages.len();
+        affected_packages.extend(dependents);
+        if affected_packages.len() == before {
+            return Ok(affected_packages.difference(&student_packages).cloned().collect());
         }
     }
 }
 
 /// Checks that the starter in the tree is formatted and compiles without warnings, except for the `unaffected`
 /// packages.
-fn check_compiles(tree: &Tree<'_>, unaffected: &[String]) -> Result<(), CliError> {
+fn check_compiles(tree: &Tree<'_>, unaffected_packages: &[String]) -> Result<(), CliError> {
     let mut format = tree.workspace().cargo();
     format.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
     let output = format.output().map_err(targets::cargo_spawn_error)?;
@@ -165,7 +165,7 @@ fn check_compiles(tree: &Tree<'_>, unaffected: &[String]) -> Result<(), CliError
         let diff = String::from_utf8_lossy(&output.stdout);
         return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{diff}")));
     }
-    run_without_warnings(tree, tree.clippy_command(unaffected))
+    run_without_warnings(tree, tree.clippy_command(unaffected_packages))
 }
 
 /// Runs a cargo command, and fails if it reports a warning or an error.
@@ -200,28 +200,28 @@ fn warning_or_error(line: &str) -> Option<String> {
 /// Checks the scenarios' results with these parts solved and the others unsolved.
 fn check_scenarios(
     program: &Program,
-    solved: &[Part],
-    unsolved: &[Part],
+    solved_parts: &[Part],
+    unsolved_parts: &[Part],
     seeds: u64,
 ) -> Result<String, CliError> {
-    if let Some(next) = unsolved.first() {
-        check_no_free_points(program, unsolved, next)?;
+    if let Some(next) = unsolved_parts.first() {
+        check_no_free_points(program, unsolved_parts, next)?;
     }
-    let Some(last) = solved.last() else {
+    let Some(last) = solved_parts.last() else {
         let mut counts = Vec::new();
-        for part in unsolved {
-            let count = all_fail_in_one_line(program, "the stubs", unsolved, part)?;
+        for part in unsolved_parts {
+            let count = all_fail_in_one_line(program, "the stubs", unsolved_parts, part)?;
             counts.push(format!("{count} of {}", part.lab));
         }
         let counts = counts.join(", ");
         return Ok(format!("stubs: scored scenarios fail with the line `not implemented: …`: {counts}"));
     };
     // Earlier parts passed while this one consisted of stubs, so they never call it and need not run again.
-    let (scenarios, runs) = all_pass(program, std::slice::from_ref(last), unsolved, seeds)?;
-    let next = match unsolved.first() {
+    let (scenarios, runs) = all_pass(program, std::slice::from_ref(last), unsolved_parts, seeds)?;
+    let next = match unsolved_parts.first() {
         Some(part) => {
             let tree = format!("the solution up to {}", last.lab);
-            let count = all_fail_in_one_line(program, &tree, unsolved, part)?;
+            let count = all_fail_in_one_line(program, &tree, unsolved_parts, part)?;
             format!("; all {count} scenarios in {} fail, even if its functions do nothing", part.lab)
         }
         None => String::new(),
@@ -230,10 +230,11 @@ fn check_scenarios(
 }
 
 /// Fails if a part's functions earn points without doing anything.
-fn check_no_free_points(program: &Program, unsolved: &[Part], part: &Part) -> Result<(), CliError> {
+fn check_no_free_points(program: &Program, unsolved_parts: &[Part], part: &Part) -> Result<(), CliError> {
     let lab = &part.lab;
-    let results = program
-        .run(unsolved, Unsolved::DoNothing, 1, |scenario| scenario.part == *lab && scenario.points > 0)?;
+    let results = program.run(unsolved_parts, UnsolvedVariant::DoNothing, 1, |scenario| {
+        scenario.part == *lab && scenario.points > 0
+    })?;
     let passed = results.iter().filter(|line| line.verdict == RunVerdict::Pass);
     let passed_scenarios: Vec<&str> = passed.map(|line| line.scenario.as_str()).collect();
     if passed_scenarios.is_empty() {
@@ -251,11 +252,12 @@ fn check_no_free_points(program: &Program, unsolved: &[Part], part: &Part) -> Re
 fn all_fail_in_one_line(
     program: &Program,
     tree: &str,
-    unsolved: &[Part],
+    unsolved_parts: &[Part],
     part: &Part,
 ) -> Result<usize, CliError> {
-    let lines = program
-        .run(unsolved, Unsolved::Stubs, 1, |scenario| scenario.part == part.lab && scenario.points > 0)?;
+    let lines = program.run(unsolved_parts, UnsolvedVariant::Stubs, 1, |scenario| {
+        scenario.part == part.lab && scenario.points > 0
+    })?;
     for line in &lines {
         let report = line.report.as_deref().unwrap_or_default();
         let is_one_line = report.starts_with("not implemented: ") && report.lines().count() == 1;
@@ -274,16 +276,17 @@ fn all_fail_in_one_line(
 /// Fails unless every scenario in the solved parts passes. Returns the scenario and run counts.
 fn all_pass(
     program: &Program,
-    solved: &[Part],
-    unsolved: &[Part],
+    solved_parts: &[Part],
+    unsolved_parts: &[Part],
     seeds: u64,
 ) -> Result<(usize, usize), CliError> {
-    let is_solved = |lab: &str| solved.iter().any(|part| part.lab == lab);
-    let lines = program.run(unsolved, Unsolved::Stubs, seeds, |scenario| is_solved(&scenario.part))?;
+    let is_solved = |lab: &str| solved_parts.iter().any(|part| part.lab == lab);
+    let lines =
+        program.run(unsolved_parts, UnsolvedVariant::Stubs, seeds, |scenario| is_solved(&scenario.part))?;
     if let Some(line) = lines.iter().find(|line| line.verdict != RunVerdict::Pass) {
         return Err(CliError::failed(format!(
             "with the solution up to {} and stubs for the rest, {} with seed {} fails:\n\n{}",
-            solved.last().map_or("nothing", |part| part.lab.as_str()),
+            solved_parts.last().map_or("nothing", |part| part.lab.as_str()),
             line.scenario,
             line.seed,
             line.report.as_deref().unwrap_or_default()

@@ -18,13 +18,13 @@ use std::process::Stdio;
 const STUBS: &str = "RAFTLAB_STUBS";
 /// Environment variable that lists the parts whose functions do nothing, as if a student had deleted the stub's line
 /// and returned anything that compiles.
-const NOTHING: &str = "RAFTLAB_NOTHING";
+const DO_NOTHING_VAR: &str = "RAFTLAB_NOTHING";
 /// Creates a value of any type that students' functions return: zero, false, an empty string, the first variant.
-const ZEROS: &str = "labrpc::decode(&[0; 64]).expect(\"zeros are a value of every type here\")";
+const ZERO_VALUE: &str = "labrpc::decode(&[0; 64]).expect(\"zeros are a value of every type here\")";
 
 /// The behaviour of the functions of unsolved parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unsolved {
+pub(super) enum UnsolvedVariant {
     /// They fail with their one-line message.
     Stubs,
     /// They do nothing and return a zero value.
@@ -39,8 +39,8 @@ pub(super) struct Program(Vec<Suite>);
 pub(super) fn body(region: &Region, solution: &str) -> String {
     let do_nothing = match region.output.as_deref() {
         None => "return".to_owned(),
-        Some(output) if output.starts_with("Result<") => format!("return Ok({ZEROS})"),
-        Some(_) => format!("return {ZEROS}"),
+        Some(output) if output.starts_with("Result<") => format!("return Ok({ZERO_VALUE})"),
+        Some(_) => format!("return {ZERO_VALUE}"),
     };
     let lab = &region.lab;
     let stub = regions::stub(region);
@@ -49,7 +49,7 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
         r#"{{
     static CHOICE: std::sync::LazyLock<u8> = std::sync::LazyLock::new(|| {{
         let lists = |name| std::env::var(name).is_ok_and(|parts| parts.split(',').any(|part| part == {lab:?}));
-        if lists({STUBS:?}) {{ 1 }} else if lists({NOTHING:?}) {{ 2 }} else {{ 3 }}
+        if lists({STUBS:?}) {{ 1 }} else if lists({DO_NOTHING_VAR:?}) {{ 2 }} else {{ 3 }}
     }});
     if *CHOICE == 1 {stub}
     if *CHOICE == 2 {{ {do_nothing}; }}
@@ -77,11 +77,11 @@ impl Program {
     pub(super) fn run(
         &self,
         unsolved: &[Part],
-        mode: Unsolved,
+        mode: UnsolvedVariant,
         seeds: u64,
         is_selected: impl Fn(&Listed) -> bool,
     ) -> Result<Vec<RunLine>, CliError> {
-        let variable = if mode == Unsolved::Stubs { STUBS } else { NOTHING };
+        let variable = if mode == UnsolvedVariant::Stubs { STUBS } else { DO_NOTHING_VAR };
         let parts: Vec<&str> = unsolved.iter().map(|part| part.lab.as_str()).collect();
         let mut results = Vec::new();
         for Suite { binary, scenarios } in &self.0 {

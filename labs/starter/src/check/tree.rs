@@ -22,7 +22,7 @@ pub(super) struct Tree<'a> {
     course_files: Files,
     list: &'a StudentFiles,
     workspace: Workspace,
-    modified: ModifiedPackages,
+    modified_packages: ModifiedPackages,
 }
 
 impl<'a> Tree<'a> {
@@ -31,7 +31,7 @@ impl<'a> Tree<'a> {
         let course_files = files::read_workspace(&course.root)?;
         let root = sharing::copy_directory(&course.root, "starter")?;
         let workspace = Workspace { root, target_directory: Some(targets::directory(&course.root)) };
-        Ok(Tree { course, course_files, list, workspace, modified: ModifiedPackages::default() })
+        Ok(Tree { course, course_files, list, workspace, modified_packages: ModifiedPackages::default() })
     }
 
     /// Writes the starter to the directory.
@@ -49,9 +49,9 @@ impl<'a> Tree<'a> {
         mirror(files, &self.workspace.root)?;
         let changed_paths = sharing::differing_files(files, &self.course_files);
         let changed_paths = changed_paths.into_iter().chain(self.list.files());
-        self.modified =
+        self.modified_packages =
             ModifiedPackages::containing(files, changed_paths, DEBUG_LEVEL)?.with_setting(OPT_LEVEL);
-        Ok(self.modified.copy_mtimes(files, &self.course.root, &self.workspace.root)?)
+        Ok(self.modified_packages.copy_mtimes(files, &self.course.root, &self.workspace.root)?)
     }
 
     /// Returns the tree as a workspace, for commands that do not build.
@@ -61,7 +61,7 @@ impl<'a> Tree<'a> {
 
     /// Prepares a cargo command that builds.
     pub(super) fn build_command(&self, mut command: Command) -> Command {
-        command.args(self.modified.arguments()).stdin(Stdio::null());
+        command.args(self.modified_packages.arguments()).stdin(Stdio::null());
         command
     }
 
@@ -71,7 +71,7 @@ impl<'a> Tree<'a> {
         // With a smaller selection, cargo would resolve other features for dependencies and check them again.
         command.args(["clippy", "--workspace", "--all-targets", "--message-format=json-diagnostic-short"]);
         command.args(excluded.iter().flat_map(|package| ["--exclude", package]));
-        command.args(self.modified.clone().for_repeated_checks().arguments()).stdin(Stdio::null());
+        command.args(self.modified_packages.clone().for_repeated_checks().arguments()).stdin(Stdio::null());
         // With the same arguments as in the course's own checks, clippy reuses its results for unchanged packages.
         command.args(["--", "-D", "warnings"]);
         command
