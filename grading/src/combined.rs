@@ -100,11 +100,11 @@ pub fn compile_errors(
 ) -> Result<Vec<(String, String)>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut combinable = Vec::new();
-    let mut separate = Vec::new();
+    let mut separate_mutants = Vec::new();
     for (id, package, edits) in changes {
         match edited_bodies(edits, &sources, files)? {
             Some(bodies) => combinable.push((*id, bodies)),
-            None => separate.push((*id, *package, *edits)),
+            None => separate_mutants.push((*id, *package, *edits)),
         }
     }
     let packages: BTreeSet<String> = changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
@@ -130,7 +130,7 @@ pub fn compile_errors(
         }
         combinable.retain(|(id, _)| !failures.iter().any(|(failed_id, _)| failed_id == id));
     }
-    for (id, package, edits) in separate {
+    for (id, package, edits) in separate_mutants {
         let texts = sources.apply(edits).map_err(CliError::usage)?;
         if let Some(error) = tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next() {
             failures.push((id.to_owned(), error.text));
@@ -161,7 +161,7 @@ fn source(files: &Files, path: &str) -> String {
 pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &'a str)>> {
     let before = bodies(original)?;
     let after = bodies(text)?;
-    if outside_bodies(original, &before) != outside_bodies(text, &after) {
+    if text_outside_bodies(original, &before) != text_outside_bodies(text, &after) {
         return None;
     }
     let pairs = before.into_iter().zip(after).enumerate();
@@ -174,7 +174,7 @@ fn bodies(text: &str) -> Option<Vec<Range<usize>>> {
 }
 
 /// Returns the text before, between and after the bodies.
-fn outside_bodies<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a str> {
+fn text_outside_bodies<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a str> {
     let starts = std::iter::once(0).chain(bodies.iter().map(|body| body.end));
     let ends = bodies.iter().map(|body| body.start).chain([text.len()]);
     starts.zip(ends).map(|(start, end)| &text[start..end]).collect()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Each lab is worth 100 points, so a bug that costs more than this costs most of it.
-const HALF_A_LAB: u32 = 50;
+const HALF_LAB_POINTS: u32 = 50;
 
 const INTRODUCTION: &str = "
 ## What a bug costs
@@ -23,8 +23,8 @@ fn by_part<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> BTreeMap<&'a 
     let mut parts: BTreeMap<&str, Vec<(u32, &str)>> = BTreeMap::new();
     for mutant in mutants {
         let Some(first) = mutant.costs.keys().next() else { continue };
-        let in_lab = mutant.costs.iter().filter(|(part, _)| lab(part) == lab(first));
-        parts.entry(first).or_default().push((in_lab.map(|(_, points)| points).sum(), &mutant.id));
+        let lab_costs = mutant.costs.iter().filter(|(part, _)| lab(part) == lab(first));
+        parts.entry(first).or_default().push((lab_costs.map(|(_, points)| points).sum(), &mutant.id));
     }
     parts.values_mut().for_each(|bugs| bugs.sort_unstable());
     parts
@@ -38,7 +38,7 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
     }
     let mut table = INTRODUCTION.to_owned();
     for (part, bugs) in parts {
-        let expensive = bugs.iter().filter(|(cost, _)| *cost > HALF_A_LAB).count();
+        let expensive = bugs.iter().filter(|(cost, _)| *cost > HALF_LAB_POINTS).count();
         let _ = writeln!(table, "| {part} | {} | {} | {expensive} |", bugs.len(), bugs[bugs.len() / 2].0);
     }
     table

@@ -168,10 +168,10 @@ impl<'a> Sources<'a> {
             }
             [] if files.is_empty() => bail!("{}", self.unknown_item_message(item)),
             [] => bail!("`{old}` does not occur in this item; copy `old` again from {files}"),
-            several => bail!(
+            all_matches => bail!(
                 "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, from \
                  {files}",
-                several.len()
+                all_matches.len()
             ),
         }
     }

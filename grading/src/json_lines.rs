@@ -216,8 +216,8 @@ impl Finding {
     /// run ended.
     pub fn label(&self) -> String {
         let Observation::Failed(Cause { kind, rule, .. }) = &self.observation else {
-            let died = matches!(self.observation, Observation::Died(_));
-            return if died { "died" } else { "not judged" }.to_owned();
+            let has_died = matches!(self.observation, Observation::Died(_));
+            return if has_died { "died" } else { "not judged" }.to_owned();
         };
         let rule = rule.as_deref().unwrap_or_default();
         match kind {

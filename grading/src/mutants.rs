@@ -43,7 +43,9 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let work = |job: usize, mutant: &Mutant| {
         let run = |suites: &[Suite]| match arguments.full {
             true => attempt::run(suites, seeds, limits),
-            false => attempt::run_until(suites, seeds, limits, |findings| as_expected(mutant, findings)),
+            false => {
+                attempt::run_until(suites, seeds, limits, |findings| is_caught_as_expected(mutant, findings))
+            }
         };
         bench::attempt(bench.build_change(job, mutant.change())?, run).map(|trial| result_line(mutant, trial))
     };
@@ -78,7 +80,7 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
 }
 
 /// Returns whether one of the expected rules or scenarios caught the mutant.
-fn as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
+fn is_caught_as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
     mutant.expect.iter().any(|expected| findings.iter().any(|finding| finding.matches(expected)))
 }
 
@@ -95,7 +97,7 @@ pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
     };
     let as_expected = match &mutant.equivalent {
         Some(_) => verdict == MutantVerdict::Survived,
-        None => as_expected(mutant, &findings),
+        None => is_caught_as_expected(mutant, &findings),
     };
     // Students read the first report first, and `cargo kit reports --sentences` needs the scenarios' own messages.
     let by_rule = findings.iter_mut().skip(1).filter(|finding| finding.label() != "scenario");

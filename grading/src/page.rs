@@ -150,7 +150,7 @@ pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files
             "| `{package}`: {labs} | {caught} of {total} | {accepted} of {variant_count} | {failed} of {runs} |"
         );
     }
-    page.push_str(&unmeasured(all_results, files));
+    page.push_str(&unmeasured_note(all_results, files));
     page.push_str(&generated.section());
     page.push_str(REPORTS);
     page.push_str(&costs::section(
@@ -163,7 +163,7 @@ pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files
 }
 
 /// Returns a paragraph that says how many mutants and variants the table does not cover.
-fn unmeasured(all_results: &ResultsByPackage, files: &Files) -> String {
+fn unmeasured_note(all_results: &ResultsByPackage, files: &Files) -> String {
     let mutants = all_results.values().flat_map(|results| flatten_batches(&results.mutants));
     let variants = all_results.values().flat_map(|results| flatten_batches(&results.variants));
     let measured_mutants: BTreeSet<&String> = mutants.map(|mutant| &mutant.id).collect();

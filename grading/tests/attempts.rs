@@ -48,19 +48,21 @@ fn scenarios() -> Vec<Scenario> {
             }
             run(seed, Ending::Completed)
         }),
-        scenario("lab2a_03_fails", |seed| run(seed, if seed < 3 { Ending::Completed } else { unmet() })),
+        scenario("lab2a_03_fails", |seed| {
+            run(seed, if seed < 3 { Ending::Completed } else { unmet_ending() })
+        }),
         scenario("lab2a_04_hangs", |seed| {
             if seed == 1 {
                 std::thread::sleep(Duration::from_secs(600));
             }
             run(seed, Ending::Completed)
         }),
-        Scenario { seeded: false, ..scenario("lab2a_05_script", |seed| run(seed, unmet())) },
+        Scenario { seeded: false, ..scenario("lab2a_05_script", |seed| run(seed, unmet_ending())) },
         scenario("lab2a_06_passes", |seed| run(seed, Ending::Completed)),
     ]
 }
 
-fn unmet() -> Ending {
+fn unmet_ending() -> Ending {
     Ending::Expectation(Expectation {
         sentence: "No leader was elected.".to_owned(),
         source: "§5.2".to_owned(),
@@ -153,8 +155,8 @@ fn sufficient_findings_skip_the_remaining_runs() -> anyhow::Result<()> {
         attempt::run_until(&suites, 5, limits, |_| true).expect("the program can be started");
     assert_eq!((runs, skipped.map(|skipped| skipped.seeds)), (4, Some(1)), "one seed can be enough");
 
-    let complete = attempt::run(&suites, 5, limits).expect("the program can be started");
-    assert_eq!(run_until("lab2a_03_fails"), complete, "this scenario fails with the fourth seed");
-    assert_eq!(run_until("missing"), complete);
+    let complete_attempt = attempt::run(&suites, 5, limits).expect("the program can be started");
+    assert_eq!(run_until("lab2a_03_fails"), complete_attempt, "this scenario fails with the fourth seed");
+    assert_eq!(run_until("missing"), complete_attempt);
     Ok(())
 }

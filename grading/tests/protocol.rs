@@ -128,13 +128,13 @@ impl Project {
 
     fn check(&self, Mistake { package, file, old, new, report }: &Mistake) {
         let path = self.root.join(package).join(file);
-        let correct = fs::read_to_string(&path).expect("the file exists");
-        assert_eq!(correct.matches(old).count(), 1, "{old}");
-        fs::write(&path, correct.replace(old, new)).expect("the file is writable");
+        let correct_source = fs::read_to_string(&path).expect("the file exists");
+        assert_eq!(correct_source.matches(old).count(), 1, "{old}");
+        fs::write(&path, correct_source.replace(old, new)).expect("the file is writable");
         let (passed, output) = self.test(package);
         assert!(!passed && !output.contains('\x1b'), "{new}");
         report.iter().for_each(|words| assert!(output.contains(words), "the report lacks `{words}`"));
-        fs::write(&path, correct).expect("the file is writable");
+        fs::write(&path, correct_source).expect("the file is writable");
     }
 
     /// Runs the broadcast over TCP, with a server that is killed and one that starts late.

@@ -19,9 +19,9 @@ fn main() {
             Ok(())
         })
     });
-    bench_one_minute("a command every 20 ms, real disks", |seed| busy(seed, true));
+    bench_one_minute("a command every 20 ms, real disks", |seed| run_busy_cluster(seed, true));
     bench_one_minute("a command every 20 ms, real disks, nothing recorded or judged", |seed| {
-        busy(seed, false)
+        run_busy_cluster(seed, false)
     });
     bench_one_minute("one server disconnected every second, unreliable links", |seed| {
         let setup = Setup { link: Link::unreliable(), ..Setup::elections("bench", 5) };
@@ -39,7 +39,7 @@ fn main() {
     });
 }
 
-fn busy(seed: u64, record: bool) -> Run {
+fn run_busy_cluster(seed: u64, record: bool) -> Run {
     let options = Options { record, ..Options::default() };
     let setup = Setup { durability: Durability::Real, options, ..Setup::new("bench", 5) };
     simulate(seed, setup, async |cluster| {

@@ -208,8 +208,8 @@ impl Cluster<'_> {
             self.fail(from, server, req);
         }
         let mut disk = old.disk;
-        let survive = self.draw(0..=old.unsynced.len() as u64) as usize;
-        old.unsynced[..survive].iter().for_each(|write| apply(&mut disk, write));
+        let surviving_writes = self.draw(0..=old.unsynced.len() as u64) as usize;
+        old.unsynced[..surviving_writes].iter().for_each(|write| apply(&mut disk, write));
         self.nodes.insert(server, QuizServer { disk: disk.clone(), ..QuizServer::default() });
         self.take(server, Step::Restart(server, self.config.clone(), disk));
     }
@@ -222,7 +222,7 @@ impl Cluster<'_> {
         let (core, effects) = step.run();
         let rank = self.draw(0..=u64::from(u32::MAX));
         let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
-        if self.steps.get(&shape).is_none_or(|(lowest, _)| rank < *lowest) {
+        if self.steps.get(&shape).is_none_or(|(lowest_rank, _)| rank < *lowest_rank) {
             self.steps.insert(shape, (rank, step));
         }
         self.node(server).core = Some(core);

@@ -22,7 +22,7 @@ pub(crate) struct Peer {
 }
 
 /// Returns the last index that a reply acknowledges, or 0.
-pub(crate) fn confirmed(req: &Req, rep: &Rep) -> Index {
+pub(crate) fn acknowledged_index(req: &Req, rep: &Rep) -> Index {
     match (req, rep) {
         (Req::Append(args), Rep::Append(rep)) if rep.success => args.prev_index + args.entries.len() as Index,
         (Req::Install(args), Rep::Install(rep)) if rep.installed => args.last_index,
@@ -41,25 +41,25 @@ pub(crate) async fn call(host: Rc<dyn Host>, shared: Rc<Shared>, peer: Peer, sta
     let rpc = req.into_rpc();
     let reply = |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
     let sent = host.now();
-    let replication = is_replication.then(|| inflight.sent(bytes));
+    let replication = is_replication.then(|| inflight.record_send(bytes));
     let (answered, late) = {
         let mut answer = pin!(end.call_borrowed(stamp, &rpc));
         let mut timeout = replication.as_ref().map(|(_, allowed)| host.sleep_until(sent + *allowed));
-        let in_time = poll_fn(|cx| match (answer.as_mut().poll(cx), &mut timeout) {
+        let timely_answer = poll_fn(|cx| match (answer.as_mut().poll(cx), &mut timeout) {
             (Poll::Pending, Some(timeout)) => timeout.as_mut().poll(cx).map(|()| None),
             (answered, _) => answered.map(Some),
         });
-        match in_time.await {
+        match timely_answer.await {
             Some(answered) => (answered, false),
             None => {
-                reply(Req::copied(&rpc), None, None, false);
+                reply(Req::copy_request(&rpc), None, None, false);
                 (answer.await, true)
             }
         }
     };
     let round_trip = answered.is_ok().then(|| host.now() - sent);
     match (&replication, round_trip) {
-        (Some((in_flight, _)), _) => inflight.ended(in_flight, round_trip),
+        (Some((in_flight, _)), _) => inflight.record_completion(in_flight, round_trip),
         // The replies to replication messages may have been delayed on purpose.
         (None, Some(round_trip)) => shared.record_round_trip(from, round_trip),
         (None, None) => {}

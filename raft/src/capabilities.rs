@@ -17,38 +17,42 @@ const MAX_INPUTS: usize = 10_000;
 /// The first call runs a trial with the panic hook disabled, so call this before the program starts other threads.
 pub fn can_change_members() -> bool {
     static IS_SUPPORTED: OnceLock<bool> = OnceLock::new();
-    *IS_SUPPORTED.get_or_init(|| probe(Trial::changes_members))
+    *IS_SUPPORTED.get_or_init(|| probe(TrialCluster::changes_members))
 }
 
 /// Returns whether a leader can confirm a read without appending a log entry (lab 3A). The first call runs a trial, as
 /// in [`can_change_members`].
 pub fn can_read() -> bool {
     static IS_SUPPORTED: OnceLock<bool> = OnceLock::new();
-    *IS_SUPPORTED.get_or_init(|| probe(Trial::confirms_read))
+    *IS_SUPPORTED.get_or_init(|| probe(TrialCluster::confirms_read))
 }
 
-fn probe(check: fn(Trial) -> bool) -> bool {
+fn probe(check: fn(TrialCluster) -> bool) -> bool {
     let hook = take_hook();
     set_hook(Box::new(|_| {}));
-    let supported = catch_unwind(|| check(Trial::new())).unwrap_or(false);
+    let supported = catch_unwind(|| check(TrialCluster::new())).unwrap_or(false);
     set_hook(hook);
     supported
 }
 
 /// Three servers on a network that delivers every message.
-struct Trial {
+struct TrialCluster {
     cores: SortedMap<Server, Core>,
-    waiting: VecDeque<(Server, Input)>,
+    pending_inputs: VecDeque<(Server, Input)>,
     /// Whether the last read, membership change or leadership transfer succeeded.
-    done: bool,
+    succeeded: bool,
 }
 
-impl Trial {
-    fn new() -> Trial {
+impl TrialCluster {
+    fn new() -> TrialCluster {
         let servers = [1, 2, 3].map(Server);
         let config = Config { members: true, ..Config::new(servers, Durability::Assumed) };
         let start = |me| (me, Core::restore(me, config.clone(), Saved::default()).0);
-        Trial { cores: servers.into_iter().map(start).collect(), waiting: VecDeque::new(), done: false }
+        TrialCluster {
+            cores: servers.into_iter().map(start).collect(),
+            pending_inputs: VecDeque::new(),
+            succeeded: false,
+        }
     }
 
     /// Elects s1, which then confirms a read.
@@ -75,17 +79,17 @@ impl Trial {
     }
 
     fn succeeds(&mut self, server: Server, input: Input) -> bool {
-        self.done = false;
+        self.succeeded = false;
         self.run(server, input);
-        self.done
+        self.succeeded
     }
 
     /// Passes an input to a server, then delivers all resulting messages.
     fn run(&mut self, server: Server, input: Input) {
-        self.waiting.push_back((server, input));
+        self.pending_inputs.push_back((server, input));
         let mut confirmed_calls = Vec::new();
         for _ in 0..MAX_INPUTS {
-            let Some((me, input)) = self.waiting.pop_front() else { return };
+            let Some((me, input)) = self.pending_inputs.pop_front() else { return };
             let Some(core) = self.cores.get_mut(&me) else { continue };
             let mut effects = Vec::new();
             core.step(input, &mut effects);
@@ -94,15 +98,15 @@ impl Trial {
                     Effect::Send { to, req, .. } => {
                         let call = confirmed_calls.len() as u64;
                         confirmed_calls.push((me, req.clone()));
-                        self.waiting.push_back((to, Input::Request { from: me, call, req }));
+                        self.pending_inputs.push_back((to, Input::Request { from: me, call, req }));
                     }
                     Effect::Reply { call, rep } => {
                         let (sender, req) = confirmed_calls[call as usize].clone();
-                        self.waiting
+                        self.pending_inputs
                             .push_back((sender, Input::Reply { from: me, req, rep: Some(rep), late: false }));
                     }
-                    Effect::Settled { result, .. } => self.done = result.is_ok(),
-                    Effect::ReadAt { result, .. } => self.done = result.is_ok(),
+                    Effect::Settled { result, .. } => self.succeeded = result.is_ok(),
+                    Effect::ReadAt { result, .. } => self.succeeded = result.is_ok(),
                     _ => {}
                 }
             }

@@ -6,7 +6,7 @@
 //!
 //! Never: contains Raft logic.
 
-use crate::call::{Peer, call, confirmed, without_payload};
+use crate::call::{Peer, acknowledged_index, call, without_payload};
 use crate::core::{
     Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap, Term, Timer,
 };
@@ -70,7 +70,7 @@ struct OpenCall {
 }
 
 /// The initial state of a server.
-pub(crate) struct Start {
+pub(crate) struct InitialState {
     pub(crate) durability: Durability,
     /// The configuration to use until the log contains one.
     pub(crate) first: Membership,
@@ -115,10 +115,10 @@ impl Driver {
         host: Rc<dyn Host>,
         me: Server,
         peers: Vec<(Server, RaftEnd)>,
-        start: Start,
+        start: InitialState,
         deliver: Deliver,
     ) -> Rc<Shared> {
-        let Start { durability, first, store, saved, core: (core, effects) } = start;
+        let InitialState { durability, first, store, saved, core: (core, effects) } = start;
         let peer = |(server, end)| (server, Peer { server, end, inflight: Rc::default() });
         let peers = peers.into_iter().map(peer).collect();
         let shared = Rc::new(Shared::new(core.state(), core.membership().clone()));
@@ -190,7 +190,7 @@ impl Driver {
                     self.step(Input::Request { from, call: id, req }, cause);
                 }
                 InboxItem::Reply { from, req, rep, cause, late } => {
-                    let matched = rep.as_ref().map(|rep| confirmed(&req, rep));
+                    let matched = rep.as_ref().map(|rep| acknowledged_index(&req, rep));
                     if let Some(matched) = matched {
                         self.shared.record_contact(from, self.host.now(), matched);
                     }
@@ -211,7 +211,7 @@ impl Driver {
                     self.step(Input::Read { id }, None);
                 }
                 InboxItem::Joined { server } => self.step(Input::Joined { server }, None),
-                InboxItem::Lost { server } => self.suspect(server),
+                InboxItem::Lost { server } => self.on_connection_lost(server),
                 InboxItem::Snapshot { index, data } => self.step(Input::Snapshot { index, data }, None),
                 InboxItem::Change { members, changer } => {
                     self.propose_group();
@@ -223,7 +223,7 @@ impl Driver {
                     self.changes.insert(id, changer);
                     self.step(Input::Transfer { id, to }, None);
                 }
-                InboxItem::Meet { server, end } => {
+                InboxItem::AddPeer { server, end } => {
                     self.peers.insert(server, Peer { server, end, inflight: Rc::default() });
                 }
             }
@@ -246,12 +246,12 @@ impl Driver {
     ///
     /// This is safe even if the leader is alive: a timer may fire early at any time, and the other servers reject
     /// candidates as long as they are hearing from a leader.
-    fn suspect(&mut self, server: Server) {
+    fn on_connection_lost(&mut self, server: Server) {
         if server != self.me && self.core.state().leader_id == Some(server) {
             let delay = Duration::from_millis(self.host.draw(EARLY_ELECTION_DELAY));
-            let early = self.host.now() + delay;
+            let early_deadline = self.host.now() + delay;
             if let Some(at) = self.timers.get_mut(&Timer::Election) {
-                *at = early.min(*at);
+                *at = early_deadline.min(*at);
             }
         }
     }
@@ -398,12 +398,12 @@ impl Driver {
         if let Err(error) = result {
             panic!("{}: disk failure: {error}; a server that cannot persist its state must stop", self.me);
         }
-        self.synced(upto);
+        self.on_synced(upto);
         true
     }
 
     /// Reports the durable state to the core and sends the messages that were waiting for it.
-    fn synced(&mut self, upto: u64) {
+    fn on_synced(&mut self, upto: u64) {
         let mut durable = None;
         while self.unsynced.front().is_some_and(|(number, _)| *number <= upto) {
             durable = self.unsynced.pop_front().map(|(_, durable)| durable);

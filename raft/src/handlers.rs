@@ -27,7 +27,7 @@ impl RaftService {
     }
 
     /// Queues the request in the driver's inbox and waits for the reply.
-    async fn ask(&self, req: Req) -> Rep {
+    async fn dispatch(&self, req: Req) -> Rep {
         let incoming = incoming();
         let Some(from) = incoming.and_then(|incoming| incoming.from.server()) else {
             return refuse(
@@ -51,14 +51,14 @@ impl RaftService {
 
 impl RaftRpc for RaftService {
     async fn pre_vote(self, _: Context, args: VoteArgs) -> VoteReply {
-        match self.ask(Req::PreVote(args)).await {
+        match self.dispatch(Req::PreVote(args)).await {
             Rep::PreVote(rep) => rep,
             other => unreachable!("unexpected reply to PreVote: {other:?}"),
         }
     }
 
     async fn request_vote(self, _: Context, args: VoteArgs) -> VoteReply {
-        match self.ask(Req::Vote(args)).await {
+        match self.dispatch(Req::Vote(args)).await {
             Rep::Vote(rep) => rep,
             other => unreachable!("unexpected reply to RequestVote: {other:?}"),
         }
@@ -67,7 +67,7 @@ impl RaftRpc for RaftService {
     async fn append_entries(self, _: Context, args: AppendArgs) -> AppendReply {
         let only_commits =
             args.entries.is_empty() && !args.is_bare() && args.commit > self.shared.state.get().commit_index;
-        match self.ask(Req::Append(args)).await {
+        match self.dispatch(Req::Append(args)).await {
             Rep::Append(rep) => {
                 // The leader is not waiting for this reply, because its window has room for one more message.
                 if only_commits && rep.success {
@@ -80,21 +80,21 @@ impl RaftRpc for RaftService {
     }
 
     async fn install_snapshot(self, _: Context, args: InstallArgs) -> InstallReply {
-        match self.ask(Req::Install(args)).await {
+        match self.dispatch(Req::Install(args)).await {
             Rep::Install(rep) => rep,
             other => unreachable!("unexpected reply to InstallSnapshot: {other:?}"),
         }
     }
 
     async fn timeout_now(self, _: Context, args: TimeoutArgs) -> TimeoutReply {
-        match self.ask(Req::TimeoutNow(args)).await {
+        match self.dispatch(Req::TimeoutNow(args)).await {
             Rep::TimeoutNow(rep) => rep,
             other => unreachable!("unexpected reply to TimeoutNow: {other:?}"),
         }
     }
 
     async fn request_vote_now(self, _: Context, args: VoteArgs) -> VoteReply {
-        match self.ask(Req::VoteNow(args)).await {
+        match self.dispatch(Req::VoteNow(args)).await {
             Rep::Vote(rep) => rep,
             other => unreachable!("unexpected reply to RequestVote: {other:?}"),
         }

@@ -43,24 +43,28 @@ impl Default for Inflight {
 
 impl Inflight {
     /// Records an outgoing message, and returns it along with its timeout.
-    pub(crate) fn sent(&self, bytes: usize) -> (InFlightMessage, Duration) {
+    pub(crate) fn record_send(&self, bytes: usize) -> (InFlightMessage, Duration) {
         let bytes = bytes as u64;
-        let ahead = self.in_flight.get() + bytes;
-        self.in_flight.set(ahead);
-        let needed =
-            if ahead < NEGLIGIBLE_BYTES { 0 } else { ahead.saturating_mul(1_000_000) / self.speed.get() };
-        (InFlightMessage { bytes, queued_bytes: ahead }, MIN_TIMEOUT + Duration::from_micros(needed))
+        let queued_bytes = self.in_flight.get() + bytes;
+        self.in_flight.set(queued_bytes);
+        let needed = if queued_bytes < NEGLIGIBLE_BYTES {
+            0
+        } else {
+            queued_bytes.saturating_mul(1_000_000) / self.speed.get()
+        };
+        (InFlightMessage { bytes, queued_bytes }, MIN_TIMEOUT + Duration::from_micros(needed))
     }
 
     /// Records that a call has finished. `answered_after` is its round-trip time, or `None` if the call failed.
-    pub(crate) fn ended(&self, message: &InFlightMessage, answered_after: Option<Duration>) {
+    pub(crate) fn record_completion(&self, message: &InFlightMessage, round_trip: Option<Duration>) {
         self.in_flight.set(self.in_flight.get() - message.bytes);
-        if let Some(time) = answered_after
+        if let Some(time) = round_trip
             && message.queued_bytes >= NEGLIGIBLE_BYTES
         {
-            let measured = message.queued_bytes.saturating_mul(1_000_000) / (time.as_micros() as u64).max(1);
+            let measured_speed =
+                message.queued_bytes.saturating_mul(1_000_000) / (time.as_micros() as u64).max(1);
             // Limit the effect of a single slow reply.
-            self.speed.set(measured.max(self.speed.get() / 2).max(1));
+            self.speed.set(measured_speed.max(self.speed.get() / 2).max(1));
         }
     }
 }

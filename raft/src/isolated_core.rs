@@ -189,7 +189,7 @@ impl CoreServer {
                 let has_committed = core.state().commit_index > committed;
                 (&*core, from.or(has_committed.then_some(committed)).map(|from| committed_since(core, from)))
             }
-            none => {
+            empty_slot => {
                 let (me, config, saved, whole_log) = decode(request).expect(
                     "the driver's first request \
                     starts the core",
@@ -197,7 +197,7 @@ impl CoreServer {
                 self.whole_log = whole_log;
                 let (core, first) = Core::restore(me, config, saved);
                 effects = first;
-                (&*none.insert(core), None)
+                (&*empty_slot.insert(core), None)
             }
         };
         let log = if self.whole_log { Some(core.log()) } else { log.as_ref() };

@@ -4,7 +4,7 @@ use crate::core::{
     ChangeError, Config, ConfigError, Index, Log, Membership, NotLeader, Role, Saved, Server, State, Term,
     reserved,
 };
-use crate::driver::{Deliver, Driver, Start};
+use crate::driver::{Deliver, Driver, InitialState};
 use crate::handlers::RaftService;
 use crate::isolated_core::{CoreTransport, StartedCore, start_in_process, start_isolated};
 use crate::rpc::RaftEnd;
@@ -148,7 +148,7 @@ impl Raft {
             }
         };
         let core = start_core(me, config, saved);
-        let start = Start { durability, first, store, saved: recorded, core };
+        let start = InitialState { durability, first, store, saved: recorded, core };
         Raft { shared: Driver::start(host, me, peers.into_iter().collect(), start, deliver) }
     }
 
@@ -296,7 +296,7 @@ impl Raft {
 
     /// Sets the connection to another server.
     pub fn set_peer(&self, server: Server, end: RaftEnd) {
-        self.shared.push(InboxItem::Meet { server, end });
+        self.shared.push(InboxItem::AddPeer { server, end });
     }
 
     /// Reports that another server has just started. If this server is the leader, it immediately sends that server any

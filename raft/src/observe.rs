@@ -17,7 +17,7 @@ use crate::core::{
     Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer, VoteArgs,
     Write, reserved,
 };
-use effects::{append_entry, changed, delivered, snapshot_taken, written};
+use effects::{append_entry, change_event, delivery_event, snapshot_taken, write_event};
 use entries::{configuration, configurations, ids, member_lists};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
@@ -37,9 +37,9 @@ pub struct Observer {
     me: Server,
     joined: bool,
     /// The servers that have replied to this leader since its last quorum check.
-    heard: BTreeSet<Server>,
+    responsive_servers: BTreeSet<Server>,
     /// The servers that this leader reported as failed and that have not replied since.
-    given_up: BTreeSet<Server>,
+    failed_servers: BTreeSet<Server>,
     /// The configuration that was last recorded in the trace; `None` before the first step.
     members: Option<Membership>,
 }
@@ -75,7 +75,13 @@ impl From<State> for labrpc::schema::State {
 impl Observer {
     /// Creates an observer for a server that has just started.
     pub fn new(me: Server) -> Self {
-        Observer { me, joined: false, heard: BTreeSet::new(), given_up: BTreeSet::new(), members: None }
+        Observer {
+            me,
+            joined: false,
+            responsive_servers: BTreeSet::new(),
+            failed_servers: BTreeSet::new(),
+            members: None,
+        }
     }
 
     /// Sets the server's initial configuration.
@@ -113,7 +119,7 @@ impl Observer {
             };
             recorder.record(restored, Some(state.into()), None);
         }
-        for event in effects.iter().filter_map(delivered) {
+        for event in effects.iter().filter_map(delivery_event) {
             recorder.record(event, Some(state.into()), None);
         }
         recorder.record(Event::ServerJoining { server_id }, Some(state.into()), None);
@@ -127,10 +133,15 @@ impl Observer {
         };
         match step.input {
             Input::Request { from, req, .. } => {
-                self.received(&step, (req.kind(), req.term(), request_details(req)), *from, recorder);
+                self.record_received(&step, (req.kind(), req.term(), request_details(req)), *from, recorder);
             }
             Input::Reply { from, req, rep: Some(rep), .. } => {
-                self.received(&step, (rep.kind(), rep.term(), reply_details(req, rep)), *from, recorder);
+                self.record_received(
+                    &step,
+                    (rep.kind(), rep.term(), reply_details(req, rep)),
+                    *from,
+                    recorder,
+                );
             }
             // A leader may ignore this timer, or use it to step down.
             Input::Timer(Timer::Election)
@@ -143,7 +154,7 @@ impl Observer {
             Input::Change { .. } | Input::Transfer { .. } => {}
             Input::Snapshot { .. } | Input::Written(_) | Input::Read { .. } | Input::Joined { .. } => {}
         }
-        self.candidacy(&step, &mut record);
+        self.record_candidacy(&step, &mut record);
         if let Some(event) = snapshot_taken(&step) {
             record(event);
         }
@@ -151,19 +162,19 @@ impl Observer {
             if let Effect::Write(Write::Log(change)) | Effect::Changed(change) = effect {
                 configurations(&change.entries, change.from).for_each(&mut record);
             }
-            self.effect(&step, effect, &mut record);
+            self.record_effect(&step, effect, &mut record);
         }
-        self.reconfigured(&step, &mut record);
-        self.elected(&step, &mut record);
-        self.committed(&step, &mut record);
-        step.effects.iter().filter_map(delivered).for_each(&mut record);
+        self.record_reconfiguration(&step, &mut record);
+        self.record_election(&step, &mut record);
+        self.record_commits(&step, &mut record);
+        step.effects.iter().filter_map(delivery_event).for_each(&mut record);
         for effect in step.effects {
             if let Effect::Send { to, req: Req::Append(args), .. } = effect {
                 record(append_entry(*to, args));
             }
         }
-        self.join(&step, &mut record);
-        self.failed(&step, &mut record);
+        self.record_join(&step, &mut record);
+        self.record_failures(&step, &mut record);
         self.timer_fired(&step, last, recorder);
     }
 
@@ -187,7 +198,7 @@ impl Observer {
         }
     }
 
-    fn received(
+    fn record_received(
         &self,
         step: &Step<'_>,
         (kind, term, details): (Kind, Term, Option<Says>),
@@ -203,7 +214,7 @@ impl Observer {
     }
 
     /// Records the end of a candidacy or leadership, and the start of a new candidacy.
-    fn candidacy(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
+    fn record_candidacy(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         let Step { before, after, effects, .. } = step;
         let server_id = self.me;
         let sends = |is_match: fn(&Req) -> bool| {
@@ -234,17 +245,17 @@ impl Observer {
         }
     }
 
-    fn effect(&self, step: &Step<'_>, effect: &Effect, record: &mut impl FnMut(Event)) {
+    fn record_effect(&self, step: &Step<'_>, effect: &Effect, record: &mut impl FnMut(Event)) {
         match effect {
-            Effect::Write(write) => record(written(&step.after, write)),
-            Effect::Changed(change) => record(changed(&step.after, change)),
+            Effect::Write(write) => record(write_event(&step.after, write)),
+            Effect::Changed(change) => record(change_event(&step.after, change)),
             Effect::Reply { rep, .. } => {
                 // An InstallSnapshot is visible in its writes and deliveries, and a TimeoutNow in the election that
                 // follows.
                 if let Input::Request { from, req, .. } = step.input
                     && !matches!(req, Req::Install(_) | Req::TimeoutNow(_))
                 {
-                    record(self.answered(step, *from, req, rep));
+                    record(self.reply_event(step, *from, req, rep));
                 }
             }
             Effect::ReadAt { id, result: Ok(index) } => record(Event::ReadPoint { id: *id, index: *index }),
@@ -259,7 +270,7 @@ impl Observer {
         }
     }
 
-    fn answered(&self, step: &Step<'_>, from: Server, req: &Req, rep: &Rep) -> Event {
+    fn reply_event(&self, step: &Step<'_>, from: Server, req: &Req, rep: &Rep) -> Event {
         let server_id = self.me;
         match (req, rep) {
             (Req::PreVote(args), Rep::PreVote(rep)) => {
@@ -267,7 +278,7 @@ impl Observer {
                 if rep.granted {
                     Event::PreVoteConfirm { server_id, candidate_server_id, term }
                 } else {
-                    let reason = self.reason(step, args);
+                    let reason = self.reject_reason(step, args);
                     Event::PreVoteReject { server_id, candidate_server_id, term, reason }
                 }
             }
@@ -276,7 +287,7 @@ impl Observer {
                 if rep.granted {
                     Event::VoteConfirm { server_id, candidate_server_id, term }
                 } else {
-                    let reason = self.reason(step, args);
+                    let reason = self.reject_reason(step, args);
                     Event::VoteReject { server_id, candidate_server_id, term, reason }
                 }
             }
@@ -296,7 +307,7 @@ impl Observer {
 
     /// Infers from the state why this server rejected a vote request. Returns `None` if there was no reason to reject
     /// it. Rule E10 checks the reason.
-    fn reason(&self, step: &Step<'_>, args: &VoteArgs) -> Option<RejectReason> {
+    fn reject_reason(&self, step: &Step<'_>, args: &VoteArgs) -> Option<RejectReason> {
         let Step { before, after, membership, .. } = step;
         let is_behind = (args.last_term, args.last_index) < (before.last_term, before.last_index);
         let pre_vote = matches!(step.input, Input::Request { req: Req::PreVote(_), .. });
@@ -322,7 +333,7 @@ impl Observer {
     }
 
     /// Records a change to the configuration in force.
-    fn reconfigured(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
+    fn record_reconfiguration(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         if self.members.as_ref() == Some(step.membership) {
             return;
         }
@@ -333,7 +344,7 @@ impl Observer {
         }
     }
 
-    fn elected(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
+    fn record_election(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         let Step { before, after, .. } = step;
         if after.role == Role::Leader && (before.role != Role::Leader || after.term > before.term) {
             let server_id = self.me;
@@ -344,7 +355,7 @@ impl Observer {
     }
 
     /// Records an event for each index that this step committed, in order, except those that a snapshot covers.
-    fn committed(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
+    fn record_commits(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         // A faulty core may report any commit index, so clamp it to the end of the log.
         let last = step.after.commit_index.min(step.log.last_index());
         // A leader that has been removed commits its own removal and steps down in the same step.
@@ -366,21 +377,21 @@ impl Observer {
 
     /// Records a failure for each server that did not reply to this leader between two quorum checks. The leader keeps
     /// sending to them.
-    fn failed(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
+    fn record_failures(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         if step.after.role != Role::Leader {
-            self.heard.clear();
-            self.given_up.clear();
+            self.responsive_servers.clear();
+            self.failed_servers.clear();
             return;
         }
         match step.input {
             Input::Reply { from, rep: Some(_), .. } => {
-                self.heard.insert(*from);
-                self.given_up.remove(from);
+                self.responsive_servers.insert(*from);
+                self.failed_servers.remove(from);
             }
             Input::Timer(Timer::Quorum) => {
-                let responders = std::mem::take(&mut self.heard);
+                let responders = std::mem::take(&mut self.responsive_servers);
                 for server_id in step.membership.others(self.me) {
-                    if !responders.contains(&server_id) && self.given_up.insert(server_id) {
+                    if !responders.contains(&server_id) && self.failed_servers.insert(server_id) {
                         record(Event::ServerFail { server_id });
                     }
                 }
@@ -391,7 +402,7 @@ impl Observer {
 
     /// Records that the server has caught up, once it reaches the commit index that a leader reported or becomes the
     /// leader.
-    fn join(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
+    fn record_join(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         let leader_commit = match step.input {
             Input::Request { req: Req::Append(args), .. } => {
                 args.term == step.after.term && step.after.commit_index >= args.commit

@@ -42,7 +42,7 @@ impl Req {
 
 impl Req {
     /// Returns a copy of a request in the core's representation.
-    pub(crate) fn copied(request: &RaftRpcRequest) -> Req {
+    pub(crate) fn copy_request(request: &RaftRpcRequest) -> Req {
         match request {
             RaftRpcRequest::PreVote { args } => Req::PreVote(*args),
             RaftRpcRequest::RequestVote { args } => Req::Vote(*args),

@@ -54,7 +54,7 @@ pub fn check<'a>(
                 let Some(req) = request_of(*call).filter(|_| !answered.contains(call)) else {
                     return Err(format!("it sends {} that no server is waiting for", rep.kind().phrase()));
                 };
-                if !answers(req, rep) {
+                if !is_reply_to(req, rep) {
                     return Err(format!("it answers {} with {}", req.kind().phrase(), rep.kind().phrase()));
                 }
                 answered.push(*call);
@@ -65,7 +65,7 @@ pub fn check<'a>(
     Ok(())
 }
 
-fn answers(req: &Req, rep: &Rep) -> bool {
+fn is_reply_to(req: &Req, rep: &Rep) -> bool {
     matches!(
         (req, rep),
         (Req::PreVote(_), Rep::PreVote(_))

@@ -20,7 +20,7 @@ pub(crate) type Changer = oneshot::Sender<Result<(), ChangeError>>;
 /// Reply channel for another server's request. It carries the reply and the stamp of its trace record.
 pub(crate) type Caller = oneshot::Sender<(Rep, Stamp)>;
 
-/// An item in the inbox. Each variant except `Lost` and `Meet` becomes the core's input of the same name.
+/// An item in the inbox. Each variant except `Lost` and `AddPeer` becomes the core's input of the same name.
 pub(crate) enum InboxItem {
     Request { from: Server, req: Req, cause: Option<Stamp>, caller: Caller },
     Reply { from: Server, req: Req, rep: Option<Rep>, cause: Option<Stamp>, late: bool },
@@ -31,7 +31,7 @@ pub(crate) enum InboxItem {
     Snapshot { index: Index, data: Vec<u8> },
     Change { members: Membership, changer: Changer },
     Transfer { to: Option<Server>, changer: Changer },
-    Meet { server: Server, end: RaftEnd },
+    AddPeer { server: Server, end: RaftEnd },
 }
 
 /// What a server has learned about another server from its messages.
@@ -86,8 +86,8 @@ impl Shared {
     /// Updates the state after a step.
     pub(crate) fn set_state(&self, state: State) {
         let before = self.state.replace(state);
-        let notable = |state: State| (state.term, state.role, state.leader_id);
-        if notable(before) != notable(state) {
+        let watched_fields = |state: State| (state.term, state.role, state.leader_id);
+        if watched_fields(before) != watched_fields(state) {
             self.state_changed.notify_waiters();
         }
     }
@@ -119,10 +119,10 @@ impl Shared {
 
     /// Returns whether the inbox is empty. If it is, the next item wakes the driver.
     pub(crate) fn is_idle(&self, driver: &Waker) -> bool {
-        let empty = self.inbox.borrow().is_empty();
-        if empty {
+        let is_inbox_empty = self.inbox.borrow().is_empty();
+        if is_inbox_empty {
             *self.driver.borrow_mut() = Some(driver.clone());
         }
-        empty
+        is_inbox_empty
     }
 }

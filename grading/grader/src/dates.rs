@@ -153,7 +153,7 @@ impl<'a> Fields<'a> {
             "z" | "utc" | "gmt" => set(&mut self.offset, Offset::UTC),
             _ if shift.starts_with(['+', '-']) => set(&mut self.offset, offset(shift).ok_or_else(unknown)?),
             _ if word.contains('/') => set(&mut self.zone, TimeZone::get(word).map_err(|_| unknown())?),
-            half @ ("am" | "pm") => set(&mut self.is_afternoon, half == "pm"),
+            meridiem @ ("am" | "pm") => set(&mut self.is_afternoon, meridiem == "pm"),
             name if FILLERS.contains(&name) => Ok(()),
             name => match (position(&MONTHS, name), position(&WEEKDAYS, name)) {
                 (Some(month), _) => set(&mut self.month, month),

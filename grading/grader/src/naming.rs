@@ -37,8 +37,8 @@ pub(crate) fn find_file(folder: &Path, name: &str) -> anyhow::Result<Option<Path
     match &matches[..] {
         [] => Ok(None),
         [path] => Ok(Some(path.clone())),
-        several => {
-            let names: Vec<String> = several
+        matching_files => {
+            let names: Vec<String> = matching_files
                 .iter()
                 .map(|path| path.file_name().unwrap_or_default().to_string_lossy().into())
                 .collect();

@@ -131,8 +131,8 @@ fn adjustments_are_visible_only_to_their_owner() {
         "moodle",
         &["Team 1-Zoe Quell_2001_assignsubmission_file_", "Team 1-Milo Bright_2002_assignsubmission_file_"],
     );
-    let has_talk: Vec<bool> = moodle.iter().map(|(_, page)| page.contains("missed the talk")).collect();
-    assert_eq!((moodle.len(), has_talk), (2, vec![false, true]), "{moodle:?}");
+    let mentions_talk: Vec<bool> = moodle.iter().map(|(_, page)| page.contains("missed the talk")).collect();
+    assert_eq!((moodle.len(), mentions_talk), (2, vec![false, true]), "{moodle:?}");
 }
 
 /// Excel needs a byte order mark, semicolons in locales with decimal commas, and text cells for long numbers.
@@ -223,13 +223,15 @@ fn dry_run_reports_the_errors_of_a_real_run() {
     write_file(class.join("CLASS.Csv"), "id,name,group\nzoe,Zoe Quell,1\nmilo,Milo,1\n");
     let [class_path, out_path] = [&class, &out].map(|path| path.to_string_lossy());
     let arguments = ["run", "--dry-run", &class_path, "--out", &out_path];
-    let run = |more: &[&str]| run_grade(env!("CARGO_MANIFEST_DIR"), &[&arguments, more].concat());
+    let run = |extra_arguments: &[&str]| {
+        run_grade(env!("CARGO_MANIFEST_DIR"), &[&arguments, extra_arguments].concat())
+    };
     let (code, output) = run(&[]);
     assert!(code == Some(0) && output.contains("milo  Milo      zoe  (zoe)"), "{output}");
     assert!(!out.exists(), "a dry run must not write anything");
-    let assert_rejected = |more: &[&str], words: &str| {
-        let (code, output) = run(more);
-        assert!(code == Some(2) && output.contains(words), "{more:?}: {output}");
+    let assert_rejected = |extra_arguments: &[&str], words: &str| {
+        let (code, output) = run(extra_arguments);
+        assert!(code == Some(2) && output.contains(words), "{extra_arguments:?}: {output}");
     };
     assert_rejected(&["--part", "lab9"], "lab9");
     assert_rejected(&["--final", "--shard", "1/2"], "all machines need the same secret seeds");

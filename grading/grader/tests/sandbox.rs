@@ -73,13 +73,14 @@ pub(crate) fn every_protection_works_without_landlock() {
         assert!(findings.iter().all(|finding| finding.works), "{findings:#?}");
         // Links that an earlier program left in its folder do not redirect the copies.
         let (_guard, writable) = folder();
-        let (_outside_guard, outside) = folder();
+        let (_outside_guard, outside_dir) = folder();
         for name in ["lib", "dev"] {
-            std::os::unix::fs::symlink(&outside[0], writable[0].join(name)).expect("the folder is writable");
+            std::os::unix::fs::symlink(&outside_dir[0], writable[0].join(name))
+                .expect("the folder is writable");
         }
         let status = attempt(&sandbox, &writable, &["write", "file"]).status().expect("the command starts");
         assert!(status.success() && writable[0].join("file").exists());
-        assert_eq!(std::fs::read_dir(&outside[0]).expect("the folder exists").count(), 0);
+        assert_eq!(std::fs::read_dir(&outside_dir[0]).expect("the folder exists").count(), 0);
     };
     // A seccomp filter cannot be removed, so it gets a thread of its own.
     std::thread::spawn(test).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -192,12 +193,12 @@ pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
 pub(crate) fn killing_the_watcher_kills_the_program() {
     for sandbox in sandboxes() {
         let (_guard, writable) = folder();
-        let early = writable[0].join("early");
+        let start_marker = writable[0].join("early");
         let late = writable[0].join("late");
-        let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
+        let texts = [&start_marker, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
         let mut command = attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
-        wait_until("the program has started", || early.exists());
+        wait_until("the program has started", || start_marker.exists());
         watcher.kill().expect("the process is running");
         watcher.wait().expect("the process has exited");
         std::thread::sleep(Duration::from_secs(1));
@@ -263,8 +264,8 @@ pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
         String::from_utf8_lossy(&command.output().expect("the command starts").stdout).trim().to_owned()
     };
     let sysroot = PathBuf::from(output(Command::new("rustc").args(["--print", "sysroot"])));
-    let (_outside_guard, outside) = folder();
-    let secret = outside[0].join("secret");
+    let (_outside_guard, outside_dir) = folder();
+    let secret = outside_dir[0].join("secret");
     write_file(&secret, "the hidden tests");
     for sandbox in sandboxes() {
         let (_guard, writable) = folder();

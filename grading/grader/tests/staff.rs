@@ -49,12 +49,12 @@ fn commands_find_students_by_name_and_whole_groups() {
     ] {
         assert_eq!(find_ids(name).as_deref(), Ok(ids), "{name}");
     }
-    for both in ["Ana Sample", "sample"] {
-        let error = find_ids(both).expect_err("the name is ambiguous").message;
+    for ambiguous_name in ["Ana Sample", "sample"] {
+        let error = find_ids(ambiguous_name).expect_err("the name is ambiguous").message;
         assert_eq!(
             error,
             format!(
-                "`{both}` is ambiguous: it could be 10023 (Sample, Ana) or 10024 (Sample, Ana). Specify one \
+                "`{ambiguous_name}` is ambiguous: it could be 10023 (Sample, Ana) or 10024 (Sample, Ana). Specify one \
                 of them"
             )
         );
@@ -73,9 +73,9 @@ fn commands_find_students_by_name_and_whole_groups() {
 #[test]
 fn the_table_shows_no_number_for_ungraded_parts() {
     let ungraded = student("alice", [Status::NotGraded; 2], "held");
-    let half = student("bob", [Status::NotGraded, Status::Passed], "held");
+    let partly_graded = student("bob", [Status::NotGraded, Status::Passed], "held");
     let failed = student("carol", [Status::Failed; 2], "wrong");
-    let (folder, store) = store(&[ungraded, half, failed]);
+    let (folder, store) = store(&[ungraded, partly_graded, failed]);
     write_grades(&store);
     let table = text(&folder, "grades.csv");
     assert_eq!(
@@ -114,9 +114,9 @@ fn dry_run_lists_submissions_by_student() {
 fn reports_late_submissions_without_a_penalty() {
     let mut late = row("alice", [Status::Passed; 2], "");
     late.member.late.insert("lab2a".to_owned(), None);
-    let mut measured = row("bob", [Status::Passed; 2], "");
-    measured.member.late.insert("lab2a".to_owned(), Some(60));
-    let mut gradebook = Gradebook { rows: vec![late, measured], ..Gradebook::default() };
+    let mut measured_row = row("bob", [Status::Passed; 2], "");
+    measured_row.member.late.insert("lab2a".to_owned(), Some(60));
+    let mut gradebook = Gradebook { rows: vec![late, measured_row], ..Gradebook::default() };
     assert_eq!(gradebook.unpenalized_note(), None);
     gradebook.rubric.late = Some("10% a day".parse().expect("the late rule is valid"));
     let note = gradebook.unpenalized_note().expect("a note is necessary");
@@ -188,8 +188,8 @@ fn approved_submissions_are_graded() {
     lab2a(&mut reviewed).files = "some".to_owned();
     settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
-    let reworded = ["`b.zip` cannot be read completely".to_owned()];
-    assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded).contains("lab2a"));
+    let reworded_reasons = ["`b.zip` cannot be read completely".to_owned()];
+    assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded_reasons).contains("lab2a"));
     // The points remain pending until the tests have run.
     assert_eq!(load_grades(&store).rows[0].points("").ungraded, 12.5);
 }

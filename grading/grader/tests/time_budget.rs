@@ -11,7 +11,7 @@ fn test(name: &str) -> Test {
 }
 
 /// Returns the instant that was `seconds` seconds ago.
-fn ago(seconds: u64) -> Instant {
+fn seconds_ago(seconds: u64) -> Instant {
     Instant::now()
         .checked_sub(Duration::from_secs(seconds))
         .expect("the machine has been running longer than this")
@@ -24,9 +24,9 @@ fn submissions_far_slower_than_the_reference_are_stopped() {
     let times = ReferenceTimes::from([("lab2a_01".to_owned(), 2_000.0), ("lab2a_02".to_owned(), 8_000.0)]);
     let tests = [(&first, SEEDS), (&second, SEEDS)];
     let mut budget = TimeBudget::new(&times, &tests, None);
-    assert!(!budget.is_exhausted(ago(700)) && budget.is_exhausted(ago(2_001)));
-    budget.charge(ago(1_200), &[&first], SEEDS);
-    assert!(!budget.is_exhausted(ago(790)) && budget.is_exhausted(ago(801)));
+    assert!(!budget.is_exhausted(seconds_ago(700)) && budget.is_exhausted(seconds_ago(2_001)));
+    budget.charge(seconds_ago(1_200), &[&first], SEEDS);
+    assert!(!budget.is_exhausted(seconds_ago(790)) && budget.is_exhausted(seconds_ago(801)));
     assert_eq!(
         budget.stop_reason(),
         "Stopped after running tests for 20 minutes: this code is 60 times slower than the reference solution."
@@ -38,18 +38,18 @@ fn the_minimum_limit_and_the_courses_limit_apply() {
     let only_test = test("lab2a_01");
     let times = ReferenceTimes::from([("lab2a_01".to_owned(), 1.0)]);
     let tests = [(&only_test, SEEDS)];
-    assert!(!TimeBudget::new(&times, &tests, None).is_exhausted(ago(590)));
-    let mut short = TimeBudget::new(&times, &tests, Some(Duration::from_secs(60)));
-    assert!(short.is_exhausted(ago(61)));
+    assert!(!TimeBudget::new(&times, &tests, None).is_exhausted(seconds_ago(590)));
+    let mut short_budget = TimeBudget::new(&times, &tests, Some(Duration::from_secs(60)));
+    assert!(short_budget.is_exhausted(seconds_ago(61)));
     // If the reference was just as slow, the message does not blame the code.
-    let busy = ReferenceTimes::from([("lab2a_01".to_owned(), 6_000.0)]);
-    short = TimeBudget::new(&busy, &tests, Some(Duration::from_secs(60)));
-    short.charge(ago(60), &[&only_test], SEEDS);
+    let slow_reference = ReferenceTimes::from([("lab2a_01".to_owned(), 6_000.0)]);
+    short_budget = TimeBudget::new(&slow_reference, &tests, Some(Duration::from_secs(60)));
+    short_budget.charge(seconds_ago(60), &[&only_test], SEEDS);
     assert_eq!(
-        short.stop_reason(),
+        short_budget.stop_reason(),
         "Stopped after running tests for a minute: this is the course's time limit."
     );
     // There is no limit on a platform's machine, where the reference's times are unknown, or for approved submissions.
-    assert!(!TimeBudget::new(&ReferenceTimes::new(), &tests, None).is_exhausted(ago(5_000)));
-    assert!(!TimeBudget::unlimited(&times).is_exhausted(ago(5_000)));
+    assert!(!TimeBudget::new(&ReferenceTimes::new(), &tests, None).is_exhausted(seconds_ago(5_000)));
+    assert!(!TimeBudget::unlimited(&times).is_exhausted(seconds_ago(5_000)));
 }

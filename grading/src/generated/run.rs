@@ -40,7 +40,7 @@ pub(super) enum Outcome {
         /// Number of runs with different traces.
         differing_runs: usize,
         /// The scenario and seed of the first such run.
-        first: Option<(String, u64)>,
+        first_difference: Option<(String, u64)>,
     },
     /// The run timed out without a verdict.
     NotJudged(Box<Finding>),
@@ -109,9 +109,14 @@ impl<'a> Runner<'a> {
         let mut differing_runs = Vec::new();
         for Suite { binary, scenarios } in self.suites {
             let binary = binary.with_variable(MUTANT_VAR, &number.to_string());
-            let (quick, slow) = self.prioritize(scenarios, generated);
+            let (quick_scenarios, slow_scenarios) = self.prioritize(scenarios, generated);
             let first = self.seeds.min(IDENTICAL_SEEDS);
-            let stages = [(&quick, 0..1), (&quick, 1..first), (&slow, 0..1), (&quick, first..self.seeds)];
+            let stages = [
+                (&quick_scenarios, 0..1),
+                (&quick_scenarios, 1..first),
+                (&slow_scenarios, 0..1),
+                (&quick_scenarios, first..self.seeds),
+            ];
             for (stage, (names, seeds)) in stages.into_iter().enumerate() {
                 if names.is_empty() || seeds.is_empty() || is_harmless && stage > 0 && !self.full {
                     continue;
@@ -135,7 +140,7 @@ impl<'a> Runner<'a> {
         }
         Ok(Outcome::Survived {
             differing_runs: differing_runs.len(),
-            first: differing_runs.into_iter().next(),
+            first_difference: differing_runs.into_iter().next(),
         })
     }
 
@@ -204,14 +209,14 @@ impl<'a> Runner<'a> {
                     .get(&scenario.name)
                     .is_some_and(|marks| marks.contains(&generated.block))
         };
-        let (slow, mut quick): (Vec<&Listed>, Vec<&Listed>) =
+        let (slow_scenarios, mut quick_scenarios): (Vec<&Listed>, Vec<&Listed>) =
             scenarios.iter().filter(reaches_change).partition(|scenario| attempt::is_slow(scenario));
-        quick.sort_by_key(|scenario| {
+        quick_scenarios.sort_by_key(|scenario| {
             (std::cmp::Reverse(count(&scenario.name)), scenario.part != generated.lab)
         });
         let names =
             |scenarios: Vec<&Listed>| scenarios.into_iter().map(|scenario| scenario.name.clone()).collect();
-        (names(quick), names(slow))
+        (names(quick_scenarios), names(slow_scenarios))
     }
 }
 

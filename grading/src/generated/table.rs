@@ -19,7 +19,7 @@ pub(super) fn json(
     let outcome_json = match outcome {
         Outcome::Killed(cause) => json!({ "verdict": "killed", "finding": finding(cause) }),
         Outcome::NotJudged(cause) => json!({ "verdict": "not-judged", "finding": finding(cause) }),
-        Outcome::Survived { differing_runs, first } => {
+        Outcome::Survived { differing_runs, first_difference: first } => {
             json!({ "verdict": "survived", "differ": differing_runs, "first": first, "harmless": arguments.reason_for(generated, sources) })
         }
     };
@@ -74,7 +74,7 @@ pub(super) fn render_text(
         out.push('\n');
     }
     for ((generated, outcome), _) in rows.iter().zip(&columns).filter(|(_, column)| **column == 3) {
-        let Outcome::Survived { first, .. } = outcome else { continue };
+        let Outcome::Survived { first_difference: first, .. } = outcome else { continue };
         let traces = match first {
             Some((scenario, seed)) => format!("different trace in {scenario}, seed {seed}"),
             None => "identical traces".to_owned(),

@@ -42,7 +42,7 @@ struct ReportFile {
     /// The file name without its extension.
     name: String,
     /// Its current content, if the file exists.
-    old: Option<String>,
+    old_content: Option<String>,
     /// The scenario whose report it contains; `None` for the first scenario that fails.
     scenario: Option<String>,
 }
@@ -89,7 +89,7 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     let mut changed = Vec::new();
     let mut failed = None;
     parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "reports"), work, |texts| {
-        for (text, new) in texts.into_iter().filter(|(text, new)| text.old.as_ref() != Some(new)) {
+        for (text, new) in texts.into_iter().filter(|(text, new)| text.old_content.as_ref() != Some(new)) {
             if arguments.check {
                 println!("{}", difference(&text, &new));
             } else if let Err(error) = write(root, &text, &new) {
@@ -132,7 +132,11 @@ fn existing_reports(files: &Files, id: &str) -> Vec<ReportFile> {
         let name = path.strip_prefix(REPORTS)?.strip_prefix('/')?.strip_suffix(".txt")?;
         let old = String::from_utf8_lossy(bytes).into_owned();
         let scenario = parse_run(&old).map(|(scenario, _)| scenario.to_owned());
-        (mutant_of(name) == id).then(|| ReportFile { name: name.to_owned(), old: Some(old), scenario })
+        (mutant_of(name) == id).then(|| ReportFile {
+            name: name.to_owned(),
+            old_content: Some(old),
+            scenario,
+        })
     };
     files.iter().filter_map(text).collect()
 }
@@ -151,7 +155,7 @@ fn selected_reports(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> V
     };
     texts.retain(|text| scenario.is_none() || text.scenario.as_deref() == scenario);
     if texts.is_empty() {
-        texts.push(ReportFile { name, old: None, scenario: scenario.map(str::to_owned) });
+        texts.push(ReportFile { name, old_content: None, scenario: scenario.map(str::to_owned) });
     }
     texts
 }
@@ -183,7 +187,7 @@ enum RunSelector<'a> {
 
 /// Returns which run to report: the existing report's run when checking, otherwise the scenario's first failing seed.
 fn select_run(text: &ReportFile, check: bool) -> RunSelector<'_> {
-    match (text.old.as_deref().and_then(parse_run), text.scenario.as_deref()) {
+    match (text.old_content.as_deref().and_then(parse_run), text.scenario.as_deref()) {
         (Some((name, seed)), _) if check => RunSelector::Run(name, seed),
         (_, Some(scenario)) => RunSelector::Scenario(scenario),
         (_, None) => RunSelector::First,
@@ -254,7 +258,7 @@ fn write(root: &Path, text: &ReportFile, new: &str) -> Result<(), CliError> {
 
 /// Returns the lines that differ, omitting the common prefix and suffix of the two texts.
 fn difference(text: &ReportFile, new: &str) -> String {
-    let old: Vec<&str> = text.old.as_deref().unwrap_or_default().lines().collect();
+    let old: Vec<&str> = text.old_content.as_deref().unwrap_or_default().lines().collect();
     let new: Vec<&str> = new.lines().collect();
     let common = old.iter().zip(&new).take_while(|(left, right)| left == right).count();
     let tail = old[common..].iter().rev().zip(new[common..].iter().rev());

@@ -60,7 +60,7 @@ pub fn untriggered_messages(files: &Files, reports: &[String]) -> anyhow::Result
         count += messages.len();
         messages.retain(|message| {
             let message = one_line(message);
-            !reports.iter().any(|report| occurs_in(report, &pieces(&message)))
+            !reports.iter().any(|report| occurs_in(report, &literal_parts(&message)))
         });
         untriggered.extend(messages.into_iter().map(|message| format!("{path}: {message}")));
     }
@@ -109,7 +109,7 @@ fn flatten(tokens: TokenStream, names: &mut Vec<String>, strings: &mut Vec<Strin
 }
 
 /// Returns the fixed parts of a message, without the placeholders.
-fn pieces(message: &str) -> Vec<&str> {
+fn literal_parts(message: &str) -> Vec<&str> {
     let message = message.strip_suffix('.').unwrap_or(message);
     let pieces = message.split('{').enumerate().map(|(index, part)| match index {
         0 => part,

@@ -171,31 +171,31 @@ pub struct SoakResult {
 }
 
 /// A named result.
-pub trait Named {
+pub trait NamedResult {
     /// Returns the name of the mutant, variant or scenario.
     fn name(&self) -> &str;
 }
 
-impl Named for MutantResult {
+impl NamedResult for MutantResult {
     fn name(&self) -> &str {
         &self.id
     }
 }
 
-impl Named for VariantResult {
+impl NamedResult for VariantResult {
     fn name(&self) -> &str {
         &self.id
     }
 }
 
-impl Named for SoakResult {
+impl NamedResult for SoakResult {
     fn name(&self) -> &str {
         &self.totals.name
     }
 }
 
 /// Removes the results whose names `keep` rejects.
-fn retain_results<T: Named>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&str) -> bool) {
+fn retain_results<T: NamedResult>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&str) -> bool) {
     batches.iter_mut().for_each(|batch| batch.results.retain(|result| keep(result.name())));
     batches.retain(|batch| !batch.results.is_empty());
 }
@@ -210,7 +210,7 @@ pub fn drop_deleted(files: &Files, all_results: &mut ResultsByPackage) {
 }
 
 /// Adds a result, replacing an existing one with the same name.
-pub fn replace<T: Named>(batches: &mut Vec<Batch<T>>, origin: &Origin, result: T) {
+pub fn replace<T: NamedResult>(batches: &mut Vec<Batch<T>>, origin: &Origin, result: T) {
     retain_results(batches, |name| name != result.name());
     match batches.iter_mut().find(|batch| batch.origin == *origin) {
         Some(batch) => batch.results.push(result),

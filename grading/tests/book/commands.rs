@@ -36,14 +36,14 @@ fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Opti
     let error = parsed.err()?;
     // A page may mention a command without its required arguments: `cargo labs stress`.
     let lacks_arguments = error.kind() == ErrorKind::MissingRequiredArgument && words.len() == 2;
-    let asks_for_help = matches!(
+    let is_help_request = matches!(
         error.kind(),
         ErrorKind::DisplayHelp
             | ErrorKind::DisplayVersion
             | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
     );
     let output = error.to_string();
-    (!lacks_arguments && !asks_for_help)
+    (!lacks_arguments && !is_help_request)
         .then(|| format!("`cargo {}`: {}", words.join(" "), output.lines().next().unwrap_or_default()))
 }
 
@@ -54,17 +54,17 @@ fn check_tracecheck_command(words: &[&str]) -> Option<String> {
     let sources = std::fs::read_dir(folder).expect("the program has sources").flatten();
     let texts: Vec<String> =
         sources.map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8")).collect();
-    let has = |expected: &str| texts.iter().any(|text| text.contains(expected));
+    let has_text = |expected: &str| texts.iter().any(|text| text.contains(expected));
     let command = words.get(1)?;
     let variant: String = command[..1].to_uppercase() + &command[1..];
     if ![format!("    {variant}("), format!("    {variant},"), format!("    {variant} {{")]
         .iter()
-        .any(|pattern| has(pattern))
+        .any(|pattern| has_text(pattern))
     {
         return Some(format!("unknown command `cargo tracecheck {command}`"));
     }
     let flags = words.iter().filter_map(|word| word.strip_prefix("--"));
-    let mut unknown = flags.filter(|flag| !has(&format!("\n    {}: ", flag.replace('-', "_"))));
+    let mut unknown = flags.filter(|flag| !has_text(&format!("\n    {}: ", flag.replace('-', "_"))));
     unknown.next().map(|flag| format!("`cargo tracecheck {command}` has no option --{flag}"))
 }
 
@@ -81,11 +81,12 @@ fn check_kv_command(words: &[&str], folder: &str) -> Option<String> {
     {
         return Some(format!("unknown command `cargo {program} {command}`"));
     }
-    let has = |option: &str| {
+    let has_text = |option: &str| {
         let field = format!(" {}: ", option.replace('-', "_"));
         let setting = option.replacen('-', ".", 1);
         [format!("\"{option}\""), format!("\"{setting}\""), field].iter().any(|form| text.contains(form))
     };
-    let mut unknown = words.iter().filter_map(|word| word.strip_prefix("--")).filter(|option| !has(option));
+    let mut unknown =
+        words.iter().filter_map(|word| word.strip_prefix("--")).filter(|option| !has_text(option));
     unknown.next().map(|option| format!("`cargo {program} {command}` has no option --{option}"))
 }

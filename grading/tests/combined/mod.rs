@@ -23,17 +23,17 @@ fn main() {
 }
 ";
 
-fn edited(old: &str, new: &str) -> String {
+fn edited_source(old: &str, new: &str) -> String {
     assert!(ORIGINAL.contains(old));
     ORIGINAL.replacen(old, new, 1)
 }
 
 #[test]
 fn only_changes_to_function_bodies_are_combined() {
-    let next = edited("self.by", "2");
+    let next = edited_source("self.by", "2");
     let body = "{\n        fn inner() -> u32 { 0 }\n        from + 2 + inner()\n    }";
     assert_eq!(changed_bodies(ORIGINAL, &next), Some(vec![(0, body)]));
-    let inner = edited("{ 0 }", "{ 7 }");
+    let inner = edited_source("{ 0 }", "{ 7 }");
     assert_eq!(
         changed_bodies(ORIGINAL, &inner).map(|bodies| bodies.len()),
         Some(1),
@@ -47,7 +47,7 @@ fn only_changes_to_function_bodies_are_combined() {
         ("2 * COUNT", "COUNT"),
         ("fn main", "fn other() {}\n\nfn main"),
     ] {
-        assert_eq!(changed_bodies(ORIGINAL, &edited(old, new)), None, "{new}");
+        assert_eq!(changed_bodies(ORIGINAL, &edited_source(old, new)), None, "{new}");
     }
 }
 

@@ -36,7 +36,7 @@ fn edit(item: &str, old: &str, new: &str) -> Edit {
 }
 
 /// Returns `CORE` after the edit.
-fn edited(item: &str, old: &str, new: &str) -> anyhow::Result<String> {
+fn apply_edit(item: &str, old: &str, new: &str) -> anyhow::Result<String> {
     let mut texts = edit::apply(&[edit(item, old, new)], &files(&[("raft/src/core.rs", CORE)]))?;
     Ok(texts.remove("raft/src/core.rs").expect("it is the only file"))
 }
@@ -52,7 +52,7 @@ fn an_edit_changes_its_fragment_and_nothing_else() {
         ("Log::last", "0", "1", "{ 0 }", "{ 1 }"),
         ("on_vote", "{}", "{ on_vote() }", "fn on_vote() {}", "fn on_vote() { on_vote() }"),
     ] {
-        assert_eq!(edited(item, old, new).expect(item), CORE.replacen(before, after, 1), "{item}: {old}");
+        assert_eq!(apply_edit(item, old, new).expect(item), CORE.replacen(before, after, 1), "{item}: {old}");
     }
 }
 
@@ -69,9 +69,9 @@ fn edits_apply_after_a_byte_order_mark_or_shebang() {
 #[test]
 fn an_edit_may_replace_a_whole_file() {
     let source = "fn other() {}\n";
-    assert_eq!(edited("raft/src/core.rs", "", source).expect("the edit applies"), source);
+    assert_eq!(apply_edit("raft/src/core.rs", "", source).expect("the edit applies"), source);
     // Unless it targets a whole file, an edit must specify what it replaces.
-    let error = format!("{:#}", edited("Core::on_vote", "", source).expect_err("`old` is required"));
+    let error = format!("{:#}", apply_edit("Core::on_vote", "", source).expect_err("`old` is required"));
     assert!(error.contains("`old` is empty"), "{error}");
 }
 
@@ -126,7 +126,7 @@ fn invalid_edits_are_rejected() {
         ("Core::on_vote", " // free", "", "`old` is empty; set it to the code to be replaced"),
         ("Core::on_vote", "args . term", "args.term", "`new` is identical to `old`"),
     ] {
-        let error = format!("{:#}", edited(item, old, new).expect_err(expected));
+        let error = format!("{:#}", apply_edit(item, old, new).expect_err(expected));
         assert!(error.contains(expected), "{expected}\n{error}");
     }
 }
@@ -137,15 +137,17 @@ struct Rng {
 }
 
 impl Rng {
-    fn below(&mut self, limit: usize) -> usize {
+    fn next_below(&mut self, limit: usize) -> usize {
         self.state = xxh3_64(&self.state.to_le_bytes());
         (self.state % limit as u64) as usize
     }
 
     fn calls(&mut self, max_calls: usize) -> Vec<String> {
-        let calls = 1 + self.below(max_calls);
+        let calls = 1 + self.next_below(max_calls);
         (0..calls)
-            .map(|_| format!("{} ( {} ) ;", ["f", "g"][self.below(2)], ["x", "x , y"][self.below(2)]))
+            .map(|_| {
+                format!("{} ( {} ) ;", ["f", "g"][self.next_below(2)], ["x", "x , y"][self.next_below(2)])
+            })
             .collect()
     }
 
@@ -153,8 +155,8 @@ impl Rng {
     fn random_layout(&mut self, calls: &[String]) -> String {
         let mut text = String::new();
         for token in calls.iter().flat_map(|call| call.split(' ')) {
-            let comma = if token == ")" && self.below(2) == 0 { "," } else { "" };
-            text.extend([["", " ", "\n", " // f(x);\n"][self.below(4)], comma, token]);
+            let comma = if token == ")" && self.next_below(2) == 0 { "," } else { "" };
+            text.extend([["", " ", "\n", " // f(x);\n"][self.next_below(4)], comma, token]);
         }
         text
     }
@@ -192,8 +194,11 @@ fn layout_does_not_matter() {
             (Err(error), []) => {
                 assert!(error.contains("does not occur in this item"), "seed {seed}: {error}")
             }
-            (Err(error), several) if several.len() > 1 => {
-                assert!(error.contains(&format!("occurs {} times", several.len())), "seed {seed}: {error}");
+            (Err(error), all_matches) if all_matches.len() > 1 => {
+                assert!(
+                    error.contains(&format!("occurs {} times", all_matches.len())),
+                    "seed {seed}: {error}"
+                );
             }
             (result, positions) => panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}"),
         }

@@ -10,11 +10,11 @@ const MAX_ENTRIES: usize = 4;
 const MAX_TERM: u64 = 3;
 
 /// Returns all non-decreasing lists of up to `max_len` terms, starting at `lowest`.
-fn term_sequences(max_len: usize, lowest: u64) -> Vec<Vec<u64>> {
-    let longer = (lowest..=MAX_TERM).filter(|_| max_len > 0).flat_map(|first| {
+fn term_sequences(max_len: usize, min_term: u64) -> Vec<Vec<u64>> {
+    let longer_sequences = (min_term..=MAX_TERM).filter(|_| max_len > 0).flat_map(|first| {
         term_sequences(max_len - 1, first).into_iter().map(move |rest| [vec![first], rest].concat())
     });
-    std::iter::once(vec![]).chain(longer).collect()
+    std::iter::once(vec![]).chain(longer_sequences).collect()
 }
 
 fn entries(terms: &[u64]) -> Vec<Entry> {
@@ -76,8 +76,8 @@ fn a_snapshot_keeps_matching_entries() {
             for term in 1..=MAX_TERM {
                 let mut compacted = log(terms, covered);
                 compacted.compact((end as u64, term));
-                let agrees = terms.get(end - 1) == Some(&term);
-                let rest = if agrees { &terms[end..] } else { &[] };
+                let term_matches = terms.get(end - 1) == Some(&term);
+                let rest = if term_matches { &terms[end..] } else { &[] };
                 let case = format!("{terms:?} after {covered}, up to {end} of term {term}");
                 assert_eq!(compacted, Log::after((end as u64, term), entries(rest)), "{case}");
             }

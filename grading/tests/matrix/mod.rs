@@ -86,16 +86,20 @@ fn findings_determine_the_verdict() {
         (line.verdict, line.seeds, line.as_expected, line.is_ok())
     };
     use MutantVerdict::{Killed, NotJudged, Survived};
-    let e3 = || rule_finding("lab2a_02_votes_once", 3, "E3");
+    let e3_finding = || rule_finding("lab2a_02_votes_once", 3, "E3");
     assert_eq!(
-        verdict(&["E3"], vec![rule_finding("lab2a_01_first_leader", 5, "E4"), e3()]),
+        verdict(&["E3"], vec![rule_finding("lab2a_01_first_leader", 5, "E4"), e3_finding()]),
         (Killed, Some(3), true, true)
     );
-    assert_eq!(verdict(&["E4", "lab2a_02_votes_once"], vec![e3()]), (Killed, Some(3), true, true));
-    assert_eq!(verdict(&["E4"], vec![e3()]), (Killed, Some(3), false, false), "found by another rule");
+    assert_eq!(verdict(&["E4", "lab2a_02_votes_once"], vec![e3_finding()]), (Killed, Some(3), true, true));
+    assert_eq!(
+        verdict(&["E4"], vec![e3_finding()]),
+        (Killed, Some(3), false, false),
+        "found by another rule"
+    );
     assert_eq!(verdict(&["E3"], vec![]), (Survived, None, false, false));
     assert_eq!(verdict(&[], vec![]), (Survived, None, true, true), "equivalent");
-    assert_eq!(verdict(&[], vec![e3()]), (Killed, Some(3), false, false), "declared equivalent");
+    assert_eq!(verdict(&[], vec![e3_finding()]), (Killed, Some(3), false, false), "declared equivalent");
 
     // A timeout or a failure in the kit is not a kill.
     let timed_out =
@@ -106,15 +110,16 @@ fn findings_determine_the_verdict() {
         (NotJudged, None, false, false),
         "it does not count as survived either"
     );
-    assert_eq!(verdict(&["E3"], vec![timed_out, e3()]), (Killed, Some(3), true, true));
-    let mut kit = e3();
+    assert_eq!(verdict(&["E3"], vec![timed_out, e3_finding()]), (Killed, Some(3), true, true));
+    let mut kit = e3_finding();
     let Observation::Failed(cause) = &mut kit.observation else {
         unreachable!("it was created as a failure")
     };
     cause.kind = scenario::line::CauseKind::Kit;
     assert_eq!(verdict(&["lab2a_02_votes_once"], vec![kit]), (NotJudged, None, false, false));
-    let died = new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
-    assert_eq!(verdict(&["lab2a_01_first_leader"], vec![died]), (Killed, Some(1), true, true));
+    let crash_finding =
+        new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
+    assert_eq!(verdict(&["lab2a_01_first_leader"], vec![crash_finding]), (Killed, Some(1), true, true));
 }
 
 #[test]

@@ -175,8 +175,8 @@ fn server_folders_use_only_lower_layers() {
     let uses = module_dependencies(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../kvserver/node/src"));
     for (module, used) in &uses {
         assert!(layer(module) < NODE_LAYERS.len() || module == "offline", "{module} belongs to no layer");
-        let higher: Vec<_> = used.iter().filter(|used| layer(used) > layer(module)).collect();
-        assert!(higher.is_empty(), "{module} uses {higher:?}, from a higher layer");
+        let higher_layers: Vec<_> = used.iter().filter(|used| layer(used) > layer(module)).collect();
+        assert!(higher_layers.is_empty(), "{module} uses {higher_layers:?}, from a higher layer");
     }
 }
 

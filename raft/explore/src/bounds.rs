@@ -14,7 +14,7 @@ pub struct Bounds {
     /// The name of the preset, or "own".
     pub name: String,
     /// The value of each bound in [`KEYS`].
-    numbers: SortedMap<&'static str, u64>,
+    limits: SortedMap<&'static str, u64>,
     /// The initial disk contents, as script lines.
     pub disks: Vec<String>,
 }
@@ -164,7 +164,7 @@ impl Bounds {
     /// Returns an error that describes the first invalid bound.
     pub fn parse(text: &str) -> Result<Bounds, BoundsError> {
         let numbers = KEYS.iter().map(|&(key, default, ..)| (key, default)).collect();
-        let mut bounds = Bounds { name: "own".to_owned(), numbers, disks: Vec::new() };
+        let mut bounds = Bounds { name: "own".to_owned(), limits: numbers, disks: Vec::new() };
         for (number, word) in text.split([' ', ',']).filter(|word| !word.is_empty()).enumerate() {
             match word.split_once('=') {
                 None if number == 0 => bounds.load_preset(word)?,
@@ -211,13 +211,13 @@ impl Bounds {
             minimum,
             maximum,
         })?;
-        self.numbers.insert(key, number);
+        self.limits.insert(key, number);
         Ok(())
     }
 
     /// Returns the value of a key in [`KEYS`].
     pub fn get(&self, key: &str) -> u64 {
-        self.numbers.get(&key).copied().unwrap_or(0)
+        self.limits.get(&key).copied().unwrap_or(0)
     }
 
     /// Returns all servers.

@@ -58,15 +58,15 @@ fn write(
     let mut script_writer = ScriptWriter { lines: Vec::new(), in_flight: Vec::new() };
     let mut row = first;
     let mut after = Vec::new();
-    let mut possible = Vec::new();
+    let mut enabled_actions = Vec::new();
     for &action in path {
-        states.actions(&row, &mut possible);
-        if !possible.contains(&action) {
+        states.actions(&row, &mut enabled_actions);
+        if !enabled_actions.contains(&action) {
             return Err(NotDeterministic);
         }
         script_writer.add(&states, &row, action);
-        script_writer.in_flight.extend(states.sent(&row, action));
-        if states.after(&row, action, &mut after).is_err() {
+        script_writer.in_flight.extend(states.sent_packets(&row, action));
+        if states.next_state(&row, action, &mut after).is_err() {
             break;
         }
         std::mem::swap(&mut row, &mut after);
@@ -98,7 +98,8 @@ impl ScriptWriter {
                 self.lines.push(format!("snapshot {} {index} {}", server(position), snapshot_data(index)));
             }
             Action::Server(index, ServerAction::Change(voters)) => {
-                let voters: Vec<String> = states.servers_in(voters).iter().map(Server::to_string).collect();
+                let voters: Vec<String> =
+                    states.servers_in_mask(voters).iter().map(Server::to_string).collect();
                 self.lines.push(format!("change {} voters={}", server(index), voters.join(",")));
             }
             Action::Server(index, ServerAction::Transfer(to)) => {
@@ -137,13 +138,14 @@ impl ScriptWriter {
     /// flight in the script.
     fn message(&mut self, verb: &str, states: &States, row: &[u32], index: u8) -> usize {
         let packet = states.packet(states.in_flight(row)[index as usize]);
-        let given_up = |packet: &Packet| packet.caller == Caller::TimedOut;
+        let is_timed_out = |packet: &Packet| packet.caller == Caller::TimedOut;
         // If several messages match, the older ones were lost.
-        let same = |other: &Packet| {
-            (other.from, other.to, &other.message, given_up(other))
-                == (packet.from, packet.to, &packet.message, given_up(packet))
+        let is_same_message = |other: &Packet| {
+            (other.from, other.to, &other.message, is_timed_out(other))
+                == (packet.from, packet.to, &packet.message, is_timed_out(packet))
         };
-        let number = self.in_flight.iter().rposition(same).expect("every message in flight was sent");
+        let number =
+            self.in_flight.iter().rposition(is_same_message).expect("every message in flight was sent");
         let key = |packet: &Packet| (packet.from, packet.to, packet.topic());
         let before = self.in_flight[..number].iter().filter(|other| key(other) == key(packet)).count();
         let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };

@@ -29,7 +29,7 @@ struct VisitedSet {
     /// The rows of the states, concatenated.
     rows: Vec<u32>,
     /// The end of each row.
-    ends: Vec<u64>,
+    row_ends: Vec<u64>,
     /// The state from which each state was first reached.
     parents: Vec<u32>,
     /// The state numbers, indexed by row hash.
@@ -41,7 +41,7 @@ impl VisitedSet {
     fn new() -> VisitedSet {
         VisitedSet {
             rows: vec![],
-            ends: vec![],
+            row_ends: vec![],
             parents: vec![],
             table: HashTable::new(),
             hasher: FxBuildHasher,
@@ -49,7 +49,7 @@ impl VisitedSet {
     }
 
     fn row(&self, number: u32) -> &[u32] {
-        row(&self.rows, &self.ends, number)
+        row(&self.rows, &self.row_ends, number)
     }
 
     fn len(&self) -> u32 {
@@ -59,22 +59,22 @@ impl VisitedSet {
     /// Adds a state. Returns `false` if it has been visited before.
     fn add(&mut self, new: &[u32], parent: u32) -> bool {
         let hash = self.hasher.hash_one(new);
-        let VisitedSet { rows, ends, parents, table, hasher } = self;
-        if table.find(hash, |number| row(rows, ends, *number) == new).is_some() {
+        let VisitedSet { rows, row_ends, parents, table, hasher } = self;
+        if table.find(hash, |number| row(rows, row_ends, *number) == new).is_some() {
             return false;
         }
         let number = parents.len() as u32;
         rows.extend_from_slice(new);
-        ends.push(rows.len() as u64);
+        row_ends.push(rows.len() as u64);
         parents.push(parent);
-        table.insert_unique(hash, number, |number| hasher.hash_one(row(rows, ends, *number)));
+        table.insert_unique(hash, number, |number| hasher.hash_one(row(rows, row_ends, *number)));
         true
     }
 }
 
-fn row<'a>(rows: &'a [u32], ends: &[u64], number: u32) -> &'a [u32] {
-    let start = number.checked_sub(1).map_or(0, |before| ends[before as usize]);
-    &rows[start as usize..ends[number as usize] as usize]
+fn row<'a>(rows: &'a [u32], row_ends: &[u64], number: u32) -> &'a [u32] {
+    let start = number.checked_sub(1).map_or(0, |before| row_ends[before as usize]);
+    &rows[start as usize..row_ends[number as usize] as usize]
 }
 
 /// The number of states between calls to `progress`.
@@ -84,10 +84,10 @@ const PROGRESS_INTERVAL: u32 = 1 << 15;
 struct Search<'a> {
     bounds: &'a Bounds,
     states: States,
-    seen: VisitedSet,
+    visited: VisitedSet,
     reached: ExplorationProgress,
     /// The hashes of the observable part of each state, if a digest is requested.
-    observed: Option<FxHashSet<u64>>,
+    observable_hashes: Option<FxHashSet<u64>>,
 }
 
 /// Searches within the bounds. If `digest` is set, also computes a digest of all observable behaviour. If no violation
@@ -106,11 +106,12 @@ pub fn search(
     };
     let reached = ExplorationProgress::default();
     let observed = digest.then(FxHashSet::default);
-    let mut search = Search { bounds, states, seen: VisitedSet::new(), reached, observed };
+    let mut search =
+        Search { bounds, states, visited: VisitedSet::new(), reached, observable_hashes: observed };
     search.visit(&first, 0);
     let result = search.run(samples, progress);
     search.update_statistics();
-    if let Some(observed) = &search.observed {
+    if let Some(observed) = &search.observable_hashes {
         let sum = observed.iter().fold(0, |sum, hash| sum ^ hash);
         search.reached.observed = Some((observed.len() as u64, format!("{sum:016x}")));
     }
@@ -124,26 +125,26 @@ impl Search<'_> {
         let mut actions = Vec::new();
         let mut current = Vec::new();
         let mut after = Vec::new();
-        while next < self.seen.len() {
+        while next < self.visited.len() {
             if next == level_end {
                 self.reached.depth += 1;
-                level_end = self.seen.len();
+                level_end = self.visited.len();
                 if let Some(reason) = self.check_depth_limit() {
                     return SearchResult::Unfinished(reason);
                 }
             }
             current.clear();
-            current.extend_from_slice(self.seen.row(next));
+            current.extend_from_slice(self.visited.row(next));
             self.states.actions(&current, &mut actions);
             for &action in &actions {
-                match self.states.after(&current, action, &mut after) {
+                match self.states.next_state(&current, action, &mut after) {
                     Ok(false) => {}
                     Ok(true) => {
                         self.reached.steps += 1;
                         self.visit(&after, next);
                     }
                     Err(broken) => {
-                        let mut path = history(&mut self.states, &self.seen, next);
+                        let mut path = history(&mut self.states, &self.visited, next);
                         path.push(action);
                         self.reached.depth = path.len() as u32;
                         return SearchResult::Counterexample(path, broken);
@@ -151,31 +152,31 @@ impl Search<'_> {
                 }
             }
             next += 1;
-            self.reached.open = u64::from(self.seen.len() - next);
+            self.reached.open = u64::from(self.visited.len() - next);
             if next.is_multiple_of(PROGRESS_INTERVAL) {
                 self.update_statistics();
                 progress(&self.reached);
             }
-            if u64::from(self.seen.len()) >= self.bounds.get("states") && next < self.seen.len() {
+            if u64::from(self.visited.len()) >= self.bounds.get("states") && next < self.visited.len() {
                 return SearchResult::Unfinished(format!(
                     "the search stopped at {} states; all histories of up to {} actions were covered, but \
                      not longer ones",
-                    self.seen.len(),
+                    self.visited.len(),
                     self.reached.depth
                 ));
             }
         }
-        let last = u64::from(self.seen.len() - 1);
-        let spread =
+        let last = u64::from(self.visited.len() - 1);
+        let sample_indexes =
             (1..=u64::from(samples) + 1).map(|index| (last * index / (u64::from(samples) + 1)) as u32);
         SearchResult::NoViolation(
-            spread.map(|number| history(&mut self.states, &self.seen, number)).collect(),
+            sample_indexes.map(|number| history(&mut self.states, &self.visited, number)).collect(),
         )
     }
 
     fn visit(&mut self, row: &[u32], parent: u32) {
-        if self.seen.add(row, parent)
-            && let Some(observed) = &mut self.observed
+        if self.visited.add(row, parent)
+            && let Some(observed) = &mut self.observable_hashes
         {
             observed.insert(self.states.observable(row));
         }
@@ -189,7 +190,7 @@ impl Search<'_> {
     }
 
     fn update_statistics(&mut self) {
-        self.reached.states = u64::from(self.seen.len());
+        self.reached.states = u64::from(self.visited.len());
         (self.reached.servers, self.reached.messages, self.reached.changes) = self.states.interned_counts();
     }
 }
@@ -204,7 +205,8 @@ fn history(states: &mut States, seen: &VisitedSet, mut number: u32) -> Vec<Actio
         let row = seen.row(parent).to_vec();
         states.actions(&row, &mut actions);
         let action = actions.iter().copied().find(|action| {
-            states.after(&row, *action, &mut after).is_ok_and(|changed| changed) && after == seen.row(number)
+            states.next_state(&row, *action, &mut after).is_ok_and(|changed| changed)
+                && after == seen.row(number)
         });
         path.extend(action);
         number = parent;

@@ -91,7 +91,7 @@ pub(crate) struct Outcome {
     /// All messages that were sent, even if no server is waiting for them.
     pub(crate) sent: Vec<Packet>,
     /// A property that this server has violated on its own, regardless of the other servers.
-    pub(crate) broken: Option<PropertyViolation>,
+    pub(crate) violation: Option<PropertyViolation>,
 }
 
 /// Returns the service's state at `index`.
@@ -118,19 +118,20 @@ impl ServerState {
         let (core, effects) = Core::restore(identity.me, identity.config.clone(), disk.clone());
         let (release, unsynced, timers, calls) = Default::default();
         let server = ServerState { core, release, disk, unsynced, timers, calls, delivered: 0 };
-        let mut context = EventContext { identity, out: Outcome { server, sent: Vec::new(), broken: None } };
+        let mut context =
+            EventContext { identity, out: Outcome { server, sent: Vec::new(), violation: None } };
         context.perform(effects);
         context.out
     }
 
     /// Returns the result of an event.
-    pub(crate) fn after(&self, identity: Identity<'_>, event: &Event<'_>) -> Outcome {
+    pub(crate) fn next_state(&self, identity: Identity<'_>, event: &Event<'_>) -> Outcome {
         if let Event::Crash(keep) = event {
             let mut disk = self.disk.clone();
             self.unsynced[..*keep].iter().for_each(|(write, _)| storage::apply(&mut disk, write));
             return ServerState::start(identity, disk);
         }
-        let out = Outcome { server: self.clone(), sent: Vec::new(), broken: None };
+        let out = Outcome { server: self.clone(), sent: Vec::new(), violation: None };
         let mut context = EventContext { identity, out };
         context.run(event);
         context.out
@@ -324,7 +325,7 @@ impl EventContext<'_> {
     }
 
     fn report_violation(&mut self, property: &'static str, source: &'static str, message: String) {
-        self.out.broken.get_or_insert(PropertyViolation { property, source, message });
+        self.out.violation.get_or_insert(PropertyViolation { property, source, message });
     }
 }
 

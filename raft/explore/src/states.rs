@@ -41,7 +41,7 @@ struct Transition {
     sent: Box<[u32]>,
     /// The sent messages that can actually arrive.
     deliverable: Rc<[u32]>,
-    broken: Option<Box<PropertyViolation>>,
+    violation: Option<Box<PropertyViolation>>,
 }
 
 /// The layout of a row: the budget, the history, the servers, then the messages in flight.
@@ -62,7 +62,7 @@ const DUPLICATES: usize = 6;
 const FAILURES: usize = 7;
 const CHANGES: usize = 8;
 const TRANSFERS: usize = 9;
-const WAITS: usize = 10;
+const CHANGE_TIMEOUTS: usize = 10;
 
 /// All server states and messages found so far, and the bounds.
 pub(crate) struct States {
@@ -162,7 +162,8 @@ impl States {
         for index in 0..self.servers.len() as u8 {
             let summary = self.summary(row, index as usize);
             let mut add = |action| out.push(Action::Server(index, action));
-            for timer in summary.timers.iter().filter(|timer| remaining(row, budget_of(**timer)) > 0) {
+            for timer in summary.timers.iter().filter(|timer| remaining(row, timer_budget_index(**timer)) > 0)
+            {
                 add(ServerAction::Timer(*timer));
             }
             if summary.view.leader_term().is_some() && remaining(row, PROPOSALS) > 0 && self.config.replicate
@@ -203,7 +204,7 @@ impl States {
     ///
     /// # Errors
     /// Returns an error if the action violates a property.
-    pub(crate) fn after(
+    pub(crate) fn next_state(
         &mut self,
         row: &[u32],
         action: Action,
@@ -212,7 +213,7 @@ impl States {
         let (server, key) = self.event_of(row, action, next);
         let before = row[SERVERS + server];
         let transition = self.transition(before, server, key);
-        if let Some(violation) = &transition.broken {
+        if let Some(violation) = &transition.violation {
             return Err(PropertyViolation::clone(violation));
         }
         let after = transition.server;
@@ -230,7 +231,7 @@ impl States {
     }
 
     /// Returns all messages that a server sends because of the action.
-    pub(crate) fn sent(&mut self, row: &[u32], action: Action) -> Vec<Packet> {
+    pub(crate) fn sent_packets(&mut self, row: &[u32], action: Action) -> Vec<Packet> {
         let (server, key) = self.event_of(row, action, &mut Vec::new());
         let sent = self.transition(row[SERVERS + server], server, key).sent.clone();
         sent.iter().map(|number| self.packet(*number).clone()).collect()
@@ -244,7 +245,7 @@ impl States {
         match action {
             Action::Server(server, action) => {
                 match action {
-                    ServerAction::Timer(timer) => spend(next, budget_of(timer)),
+                    ServerAction::Timer(timer) => spend(next, timer_budget_index(timer)),
                     ServerAction::Propose => spend(next, PROPOSALS),
                     ServerAction::Snapshot => spend(next, SNAPSHOTS),
                     ServerAction::Change(_) => spend(next, CHANGES),
@@ -269,9 +270,9 @@ impl States {
         match action {
             Action::Fail(_) => {
                 spend(next, FAILURES);
-                let given_up = Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
-                let caller = if matches!(given_up.message, Message::Request(_)) { from } else { to };
-                next[offset] = self.packets.insert_full(given_up).0 as u32;
+                let timed_out_packet = Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
+                let caller = if matches!(timed_out_packet.message, Message::Request(_)) { from } else { to };
+                next[offset] = self.packets.insert_full(timed_out_packet).0 as u32;
                 (self.index_of(caller), EventKey::Fails(number))
             }
             Action::Duplicate(_) => {
@@ -296,9 +297,9 @@ impl States {
     }
 
     /// Returns the servers in a bitmask.
-    pub(crate) fn servers_in(&self, bits: u8) -> Vec<Server> {
-        let if_selected = |(index, server): (usize, &Server)| (bits >> index & 1 == 1).then_some(*server);
-        self.servers.iter().enumerate().filter_map(if_selected).collect()
+    pub(crate) fn servers_in_mask(&self, bits: u8) -> Vec<Server> {
+        let selected_server = |(index, server): (usize, &Server)| (bits >> index & 1 == 1).then_some(*server);
+        self.servers.iter().enumerate().filter_map(selected_server).collect()
     }
 
     fn index_of(&self, server: Server) -> usize {
@@ -316,19 +317,19 @@ impl States {
                 EventKey::Server(ServerAction::Timer(timer)) => Event::Timer(timer),
                 EventKey::Server(ServerAction::Propose) => Event::Propose,
                 EventKey::Server(ServerAction::Snapshot) => Event::Snapshot,
-                EventKey::Server(ServerAction::Change(voters)) => Event::Change(self.servers_in(voters)),
+                EventKey::Server(ServerAction::Change(voters)) => Event::Change(self.servers_in_mask(voters)),
                 EventKey::Server(ServerAction::Transfer(to)) => Event::Transfer(self.servers[to as usize]),
                 EventKey::Server(ServerAction::Sync(writes)) => Event::Sync(writes as usize),
                 EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
             };
             let identity = self.identity(self.servers[server]);
-            let transition = match scenario::run_standalone(|| from.after(identity, &event)) {
+            let transition = match scenario::run_standalone(|| from.next_state(identity, &event)) {
                 Ok(outcome) => self.intern(outcome),
                 Err(abort) => Transition {
                     server: state,
                     sent: Box::default(),
                     deliverable: Rc::default(),
-                    broken: Some(Box::new(panic_violation(abort))),
+                    violation: Some(Box::new(panic_violation(abort))),
                 },
             };
             self.transitions.insert((state, key), transition);
@@ -344,7 +345,7 @@ impl States {
         let sent = outcome.sent.into_iter().map(|packet| self.packets.insert_full(packet).0 as u32);
         let sent: Box<[u32]> = sent.collect();
         let deliverable = sent.iter().copied().filter(|number| self.can_arrive(*number)).collect();
-        Transition { server: number as u32, sent, deliverable, broken: outcome.broken.map(Box::new) }
+        Transition { server: number as u32, sent, deliverable, violation: outcome.violation.map(Box::new) }
     }
 
     /// Returns whether a message can ever arrive. Replies are undeliverable if no caller is waiting, and heartbeats are
@@ -412,12 +413,12 @@ impl States {
     }
 }
 
-fn budget_of(timer: Timer) -> usize {
+fn timer_budget_index(timer: Timer) -> usize {
     match timer {
         Timer::Election => 0,
         Timer::Heartbeat => 1,
         Timer::Quorum => 2,
-        Timer::CatchUp | Timer::Transfer => WAITS,
+        Timer::CatchUp | Timer::Transfer => CHANGE_TIMEOUTS,
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn snapshot_taken(step: &Step<'_>) -> Option<Event> {
 }
 
 /// Returns the event for a delivery to the service.
-pub(super) fn delivered(effect: &Effect) -> Option<Event> {
+pub(super) fn delivery_event(effect: &Effect) -> Option<Event> {
     match effect {
         Effect::Apply { index, command, .. } => {
             Some(Event::Apply { index: *index, operation: xxh3_64(command) })
@@ -39,12 +39,12 @@ pub(super) fn delivered(effect: &Effect) -> Option<Event> {
     }
 }
 
-pub(super) fn written(after: &State, write: &Write) -> Event {
+pub(super) fn write_event(after: &State, write: &Write) -> Event {
     match write {
         Write::Hard(hard) => {
             Event::LogWrite { term: hard.term, voted_for: hard.vote, from: 0, entries: vec![] }
         }
-        Write::Log(change) => changed(after, change),
+        Write::Log(change) => change_event(after, change),
         Write::Snapshot(snap) => Event::SnapshotWrite {
             index: snap.index,
             term: snap.term,
@@ -54,7 +54,7 @@ pub(super) fn written(after: &State, write: &Write) -> Event {
     }
 }
 
-pub(super) fn changed(after: &State, change: &Change) -> Event {
+pub(super) fn change_event(after: &State, change: &Change) -> Event {
     let entries = ids(&change.entries, change.from).collect();
     Event::LogWrite { term: after.term, voted_for: after.voted_for, from: change.from, entries }
 }

@@ -118,7 +118,7 @@ impl Game {
             Part::Persistence | Part::Snapshots => 4,
         };
         for _ in 0..attacks {
-            self.work(self.adversary.attack()).await;
+            self.run_workload(self.adversary.attack()).await;
             self.adversary.heal();
             self.recover().await?;
         }
@@ -130,12 +130,12 @@ impl Game {
     }
 
     /// Makes requests for a while. Their pace and mix differ each time.
-    async fn work(&self, ms: u64) {
+    async fn run_workload(&self, ms: u64) {
         let rng = &self.dice;
         let mut elapsed = 0;
         let (max_pause_ms, max_burst) =
             rng.pick(&[(100, 1), (300, 1), (300, 4), (1_500, 3), (1_500, 25), (2_500, 40)]);
-        let administration = rng.pick(&[20, 60]);
+        let admin_rate = rng.pick(&[20, 60]);
         let transfers = rng.pick(&[0, 30, 100]);
         while elapsed < ms {
             // A server that wrongly believes to be the leader gets requests too.
@@ -148,7 +148,7 @@ impl Game {
                     continue;
                 };
                 match &self.administrators {
-                    Some(administrators) if rng.percent(administration) => {
+                    Some(administrators) if rng.percent(admin_rate) => {
                         administrators.send_request(server, transfers)
                     }
                     _ => (0..rng.draw(1..=max_burst)).for_each(|_| self.propose(server, raft.clone())),

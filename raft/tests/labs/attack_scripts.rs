@@ -2,7 +2,7 @@
 //! can open both.
 
 use crate::explore;
-use crate::harness::judged;
+use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
 use anyhow::anyhow;
 use raft::core::UnsafeMode;
@@ -26,7 +26,7 @@ pub(crate) fn cluster(mode: UnsafeMode) -> String {
 pub(crate) fn students_script(name: &'static str, mode: UnsafeMode) -> Result<String, Box<Run>> {
     let text = Rc::<RefCell<Option<String>>>::default();
     let to = text.clone();
-    let run = judged(0, Setup::new(name, 1), async move |_, _| {
+    let run = simulate_without_servers(0, Setup::new(name, 1), async move |_, _| {
         *to.borrow_mut() = Some(explore::students_script(mode));
         Ok(())
     });
@@ -36,9 +36,9 @@ pub(crate) fn students_script(name: &'static str, mode: UnsafeMode) -> Result<St
 /// Returns the student's script for a scenario, including its servers and mode, or `None` for scenarios outside lab 4B.
 pub(crate) fn scenario_script(scenario: &str) -> Option<anyhow::Result<String>> {
     // The scenario has the same name as its mode.
-    let attacked = scenario.strip_prefix("lab4b_")?.split_once('_')?.1.replace('_', "-");
-    let mode: UnsafeMode = format!("unsafe-{attacked}").parse().ok()?;
-    let unfinished =
+    let attacked_mode = scenario.strip_prefix("lab4b_")?.split_once('_')?.1.replace('_', "-");
+    let mode: UnsafeMode = format!("unsafe-{attacked_mode}").parse().ok()?;
+    let missing_script_error =
         |_| anyhow!("there is no script for {scenario} yet; write its function in raft/src/attacks.rs");
-    Some(students_script("lab4b", mode).map_err(unfinished).map(|text| cluster(mode) + &text))
+    Some(students_script("lab4b", mode).map_err(missing_script_error).map(|text| cluster(mode) + &text))
 }

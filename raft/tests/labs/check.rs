@@ -23,7 +23,7 @@ thread_local! {
 
 /// Records a measured value and its limit.
 pub(crate) fn record_measurement(name: &'static str, value: u64, bound: u64) {
-    MEASUREMENTS.with_borrow_mut(|figures| figures.push((name, value, bound)));
+    MEASUREMENTS.with_borrow_mut(|measurements| measurements.push((name, value, bound)));
 }
 
 impl Cluster {
@@ -57,8 +57,8 @@ impl Cluster {
         within_ms: u64,
     ) -> Result<(Server, Term), Expectation> {
         for _ in 0..within_ms / POLL_MS {
-            if let Some(agreed) = self.agreed_leader(servers) {
-                return Ok(agreed);
+            if let Some(agreed_leader) = self.agreed_leader(servers) {
+                return Ok(agreed_leader);
             }
             self.sleep_ms(POLL_MS).await;
         }
@@ -71,7 +71,7 @@ impl Cluster {
             Some((state.term, *server))
         };
         let terms = servers.iter().filter_map(|server| self.state(*server)).map(|state| state.term);
-        let waited =
+        let wait_text =
             if within_ms < 1_000 { format!("{within_ms} ms") } else { format!("{} s", within_ms / 1_000) };
         // If there are several leaders, the one with the highest term is the current one.
         let leader = servers.iter().filter_map(is_leader).max();
@@ -84,7 +84,7 @@ impl Cluster {
             return unmet(
                 "§5.2",
                 format!(
-                    "After {waited}, {leader} is the leader in term {term}, but has not sent {other} any \
+                    "After {wait_text}, {leader} is the leader in term {term}, but has not sent {other} any \
                      AppendEntries in that term."
                 ),
                 format!(
@@ -96,14 +96,14 @@ impl Cluster {
         }
         let problem = match leader {
             None => format!(
-                "None of {} is the leader after {waited} without faults; the highest term is {}.{}",
+                "None of {} is the leader after {wait_text} without faults; the highest term is {}.{}",
                 list(servers),
                 terms.max().unwrap_or(0),
                 self.latest_ballot(servers).map_or_else(String::new, |replies| format!(" {replies}"))
             ),
             Some((_, leader)) => {
                 format!(
-                    "{leader} is the leader, but after {waited} {}.",
+                    "{leader} is the leader, but after {wait_text} {}.",
                     self.describe_disagreement(servers, leader)
                 )
             }
@@ -120,9 +120,9 @@ impl Cluster {
     fn describe_disagreement(&self, servers: &[Server], leader: Server) -> String {
         let term = self.state(leader).map_or(0, |state| state.term);
         let states = servers.iter().filter_map(|server| Some((*server, self.state(*server)?)));
-        let mut disagreeing =
+        let mut disagreeing_servers =
             states.filter(|(_, state)| state.term != term || state.leader_id != Some(leader));
-        match disagreeing.next() {
+        match disagreeing_servers.next() {
             Some((server, state)) if state.term != term => {
                 format!("{server} is in term {}, while {leader} is in term {term}", state.term)
             }
@@ -136,13 +136,13 @@ impl Cluster {
     }
 
     /// Checks that these servers keep their current leader and term.
-    pub(crate) async fn hold_leader(
+    pub(crate) async fn expect_stable_leader(
         &self,
         servers: &[Server],
         (leader, term): (Server, Term),
-        for_ms: u64,
+        duration_ms: u64,
     ) -> Result<(), Expectation> {
-        for _ in 0..for_ms / POLL_MS {
+        for _ in 0..duration_ms / POLL_MS {
             self.sleep_ms(POLL_MS).await;
             if self.agreed_leader(servers) != Some((leader, term)) {
                 return Err(self.deposed_failure(servers, leader, term));
@@ -235,11 +235,7 @@ impl Cluster {
 
     /// Like [`await_no_leader`](Cluster::await_no_leader), and checks for two more seconds that none of the servers
     /// becomes the leader.
-    pub(crate) async fn stay_without_leader(
-        &self,
-        servers: &[Server],
-        event: &str,
-    ) -> Result<(), Expectation> {
+    pub(crate) async fn remain_leaderless(&self, servers: &[Server], event: &str) -> Result<(), Expectation> {
         let since = self.sim.now();
         self.expect_no_leader(servers, STEP_DOWN_MS, since, event).await?;
         for _ in 0..10 {

@@ -52,13 +52,13 @@ impl Clients {
 /// Proposes a command to every server. If a leader accepts it, waits a limited time for it to be delivered to any
 /// server.
 async fn propose(cluster: &Cluster, command: Vec<u8>) {
-    let mut taken = false;
+    let mut is_accepted = false;
     for server in cluster.all() {
-        taken |= cluster.propose(server, &command).await.is_some();
+        is_accepted |= cluster.propose(server, &command).await.is_some();
     }
     for _ in 0..MAX_POLLS {
         cluster.sleep_ms(10).await;
-        if !taken || cluster.deliveries.borrow().order().contains(&command) {
+        if !is_accepted || cluster.deliveries.borrow().order().contains(&command) {
             return;
         }
     }

@@ -120,9 +120,10 @@ impl Cluster {
         let states: Vec<State> = servers.iter().filter_map(|server| self.state(*server)).collect();
         let first = states.first()?;
         let leader = first.leader_id?;
-        let same = states.iter().all(|state| state.term == first.term && state.leader_id == Some(leader));
+        let all_agree =
+            states.iter().all(|state| state.term == first.term && state.leader_id == Some(leader));
         let is_leader = self.state(leader).is_some_and(|state| state.role == Role::Leader);
-        (states.len() == servers.len() && servers.contains(&leader) && same && is_leader)
+        (states.len() == servers.len() && servers.contains(&leader) && all_agree && is_leader)
             .then_some((leader, first.term))
     }
 
@@ -140,7 +141,7 @@ impl Cluster {
     }
 
     /// Blocks all messages to a server. Its outgoing messages are still delivered.
-    pub(crate) fn deafen(&self, server: Server) {
+    pub(crate) fn block_incoming(&self, server: Server) {
         for other in self.all().into_iter().filter(|other| *other != server) {
             self.sim.cut(other, server);
         }
@@ -224,7 +225,7 @@ impl Cluster {
     }
 
     /// Returns the number of AppendEntries messages with entries and the number without, excluding heartbeats.
-    pub(crate) fn appends(&self) -> (u64, u64) {
+    pub(crate) fn append_counts(&self) -> (u64, u64) {
         self.tally.appends.get()
     }
 
@@ -244,7 +245,7 @@ impl Cluster {
     }
 
     /// Returns the number of InstallSnapshot messages.
-    pub(crate) fn installs(&self) -> u64 {
+    pub(crate) fn install_count(&self) -> u64 {
         self.tally.installs.get()
     }
 
@@ -259,7 +260,7 @@ impl Cluster {
     }
 
     /// Returns the last index of the snapshot that the server found on its disk when it last started.
-    pub(crate) fn restarted_from(&self, server: Server) -> Option<Index> {
+    pub(crate) fn restart_snapshot_index(&self, server: Server) -> Option<Index> {
         self.tally.restored.borrow().get(&server).copied()
     }
 

@@ -19,19 +19,19 @@ where
 }
 
 fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>) -> Run {
-    let for_cluster = setup.clone();
-    judged(seed, setup, move |sim, tally| main(Cluster::start(sim, for_cluster, tally)))
+    let cluster_setup = setup.clone();
+    simulate_without_servers(seed, setup, move |sim, tally| main(Cluster::start(sim, cluster_setup, tally)))
 }
 
 /// Runs `main` in a simulated world without servers.
-pub(crate) fn judged<F, T>(seed: u64, setup: Setup, main: F) -> Run
+pub(crate) fn simulate_without_servers<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Sim, Rc<Tally>) -> T + 'static,
     T: Future<Output = ScenarioResult> + 'static,
 {
     let tally: Rc<Tally> = Rc::default();
-    let counting = tally.clone();
-    let observe = move |record: &Record| counting.observe(record);
+    let observer_tally = tally.clone();
+    let observe = move |record: &Record| observer_tally.observe(record);
     explain_early_win(scenario::judged(setup.setting(seed), observe, move |sim| main(sim, tally)))
 }
 

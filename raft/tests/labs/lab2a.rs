@@ -66,10 +66,10 @@ fn simulations() -> Vec<Scenario> {
             "Three servers elect a leader within 5 s, and the leader and term stay the same for another 2 s.", first_leader),
         scenario("lab2a_12_leader_disconnected", 1, "§5.2", &["E4", "E6", "E8"],
             "A disconnected leader is replaced and later rejoins without disrupting the cluster; there is a leader \
-             if and only if a quorum is connected.", leader_cut),
+             if and only if a quorum is connected.", leader_disconnected),
         scenario("lab2a_13_many_disconnections", 0, "§5.2", &["E4", "E6", "E8"],
             "A seven-server cluster has a leader in each of ten rounds, with three servers disconnected in each \
-             round.", many_cuts),
+             round.", many_disconnections),
         scenario("lab2a_14_equal_timers", 1, "§5.2", &["E4", "E10"],
             "Five servers whose election timers all fire at the same time split the vote, but elect a leader within \
              5 s.", equal_timers),
@@ -89,20 +89,20 @@ fn simulations() -> Vec<Scenario> {
              leader.", deaf_disruptor),
         scenario("lab2a_20_one_link_down", 1, "thesis §9.6", &["S3"],
             "A follower that is disconnected only from the leader keeps requesting votes for 5 s and then rejoins, \
-             without deposing the leader.", half_cut),
+             without deposing the leader.", one_link_down),
         scenario("lab2a_21_outdated_candidate", 1, "thesis §4.2.3", &["E7", "E8", "E10"],
             "The leader fails while a server with an outdated log keeps requesting votes in ever higher terms: a \
              new leader is elected within 5 s.", raw_disruptor),
         scenario("lab2a_25_followers_rejoin", 1, "thesis §9.6", &["S3"],
-            "In a three-server cluster, followers disconnect and rejoin twenty times without deposing the leader.", returning),
+            "In a three-server cluster, followers disconnect and rejoin twenty times without deposing the leader.", followers_rejoin),
         scenario("lab2a_26_even_split", 0, "§5.2", &["E4", "E6"],
             "When four servers are split into two halves, neither half has a leader; when the partition \
-             heals, they elect one.", halves),
+             heals, they elect one.", even_split),
         scenario("lab2a_27_single_server", 1, "§5.2", &["E4"],
             "In a single-server cluster, the server is a quorum by itself: it becomes leader within 5 s and remains \
-             leader.", alone),
+             leader.", single_server),
         scenario("lab2a_28_slow_network", 0, "§5.6", &["E4"],
-            "The leader does not change even if replies take longer than the heartbeat interval.", far_apart),
+            "The leader does not change even if replies take longer than the heartbeat interval.", slow_network),
         scenario("lab2a_22_lossy_network", 0, "§5.1", &["E3", "E4", "E6"],
             "Five servers elect leaders despite disconnections on a network that loses, duplicates and reorders \
              messages.", lossy_network),
@@ -117,28 +117,28 @@ fn first_leader(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_01_first_leader", 3), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&servers, elected, 2_000).await
+        cluster.expect_stable_leader(&servers, elected, 2_000).await
     })
 }
 
-fn far_apart(seed: u64) -> Run {
+fn slow_network(seed: u64) -> Run {
     let link = Link { delay_ns: 30_000_000..=40_000_000, ..Link::reliable() };
     simulate(seed, Setup { link, ..Setup::elections("lab2a_28_slow_network", 3) }, async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&servers, elected, 5_000).await
+        cluster.expect_stable_leader(&servers, elected, 5_000).await
     })
 }
 
-fn alone(seed: u64) -> Run {
+fn single_server(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_27_single_server", 1), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&servers, elected, 2_000).await
+        cluster.expect_stable_leader(&servers, elected, 2_000).await
     })
 }
 
-fn leader_cut(seed: u64) -> Run {
+fn leader_disconnected(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_12_leader_disconnected", 3), async |cluster| {
         let servers = cluster.all();
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -148,13 +148,13 @@ fn leader_cut(seed: u64) -> Run {
         // The old leader rejoins, and the leader and its term do not change.
         cluster.rejoin(first);
         cluster.sleep_ms(500).await;
-        cluster.hold_leader(&servers, second, 1_000).await?;
+        cluster.expect_stable_leader(&servers, second, 1_000).await?;
 
         // Without a quorum there is no leader.
         let others = cluster.others(&[second.0]);
         cluster.isolate(second.0);
         cluster.isolate(others[0]);
-        cluster.stay_without_leader(&servers, "the cluster lost its quorum").await?;
+        cluster.remain_leaderless(&servers, "the cluster lost its quorum").await?;
 
         // A quorum is connected again and elects a leader.
         cluster.sim.partition(&servers, &[&others]);
@@ -165,7 +165,7 @@ fn leader_cut(seed: u64) -> Run {
     })
 }
 
-fn many_cuts(seed: u64) -> Run {
+fn many_disconnections(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_13_many_disconnections", 7), async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("cuts");
@@ -229,7 +229,7 @@ fn deaf_leader(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_17_deaf_leader", 3), async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.deafen(leader);
+        cluster.block_incoming(leader);
         cluster.await_no_leader(&[leader], "it stopped receiving messages").await?;
         cluster.await_leader(&cluster.others(&[leader]), MAX_ELECTION_MS).await?;
         cluster.sim.heal_all(&servers);
@@ -275,7 +275,7 @@ fn timers(seed: u64) -> Run {
         cluster.sleep_ms(12_000).await;
         let gaps = cluster.timeouts(isolated, since);
         let outlier = gaps.iter().find(|ms| !(295..=605).contains(*ms));
-        let different: BTreeSet<u64> = gaps.iter().copied().collect();
+        let distinct_gaps: BTreeSet<u64> = gaps.iter().copied().collect();
         let problem = if gaps.len() < 15 && outlier.is_none() {
             let fired = if gaps.is_empty() { "once".to_owned() } else { format!("{} times", gaps.len() + 1) };
             Some(format!("{isolated} was disconnected for 12 s, but its election timer fired only {fired}."))
@@ -283,8 +283,8 @@ fn timers(seed: u64) -> Run {
             Some(format!(
                 "While {isolated} was disconnected, one of its election timeouts took {outlier} ms."
             ))
-        } else if different.len() < 5 {
-            let times: Vec<String> = different.iter().map(u64::to_string).collect();
+        } else if distinct_gaps.len() < 5 {
+            let times: Vec<String> = distinct_gaps.iter().map(u64::to_string).collect();
             let last = gaps.len();
             let times = times.join(" or ");
             Some(format!(
@@ -305,13 +305,13 @@ fn timers(seed: u64) -> Run {
 fn deaf_disruptor(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_19_deaf_disruptor", 5), async |cluster| {
         let elected = cluster.await_leader(&cluster.all(), MAX_ELECTION_MS).await?;
-        let deaf = cluster.others(&[elected.0])[0];
-        cluster.deafen(deaf);
-        cluster.hold_leader(&cluster.others(&[deaf]), elected, 10_000).await
+        let deaf_server = cluster.others(&[elected.0])[0];
+        cluster.block_incoming(deaf_server);
+        cluster.expect_stable_leader(&cluster.others(&[deaf_server]), elected, 10_000).await
     })
 }
 
-fn half_cut(seed: u64) -> Run {
+fn one_link_down(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_20_one_link_down", 5), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -319,16 +319,16 @@ fn half_cut(seed: u64) -> Run {
         cluster.sim.cut(elected.0, cut);
         cluster.sim.cut(cut, elected.0);
         // The others receive its requests as well as the leader's heartbeats, and must follow the leader.
-        cluster.hold_leader(&cluster.others(&[cut]), elected, 5_000).await?;
+        cluster.expect_stable_leader(&cluster.others(&[cut]), elected, 5_000).await?;
         cluster.rejoin(cut);
         cluster.sleep_ms(500).await;
-        cluster.hold_leader(&servers, elected, 1_000).await
+        cluster.expect_stable_leader(&servers, elected, 1_000).await
     })
 }
 
 /// With three servers, the leader and one other server form a quorum, so a leader that granted pre-votes to a
 /// challenger could be deposed.
-fn returning(seed: u64) -> Run {
+fn followers_rejoin(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_25_followers_rejoin", 3), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -339,20 +339,20 @@ fn returning(seed: u64) -> Run {
             cluster.sleep_ms(rng.draw(600..=1_200)).await;
             cluster.rejoin(isolated);
             cluster.sleep_ms(200).await;
-            cluster.hold_leader(&servers, elected, 50).await?;
+            cluster.expect_stable_leader(&servers, elected, 50).await?;
         }
         Ok(())
     })
 }
 
-fn halves(seed: u64) -> Run {
+fn even_split(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_26_even_split", 4), async |cluster| {
         let servers = cluster.all();
         for _ in 0..5 {
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let others = cluster.others(&[leader]);
             cluster.sim.partition(&servers, &[&[leader, others[0]], &others[1..]]);
-            cluster.stay_without_leader(&servers, "the network was split into two halves").await?;
+            cluster.remain_leaderless(&servers, "the network was split into two halves").await?;
             cluster.sim.heal_all(&servers);
         }
         cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -361,10 +361,10 @@ fn halves(seed: u64) -> Run {
 }
 
 fn raw_disruptor(seed: u64) -> Run {
-    let raw = Server(5);
+    let raw_server = Server(5);
     let entry = Entry { term: 1, command: Some(Vec::new()) };
     let setup = Setup {
-        scripted: vec![raw],
+        scripted: vec![raw_server],
         saved: Saved {
             hard: Hard { term: 1, vote: None },
             snap: None,
@@ -376,10 +376,10 @@ fn raw_disruptor(seed: u64) -> Run {
         let (first, term) = cluster.await_leader(&cluster.real_servers(), MAX_ELECTION_MS).await?;
         cluster.isolate(first);
         let rest = cluster.others(&[first]);
-        let raw = RawPeer::start(&cluster, raw);
-        raw.observe_term(term);
+        let raw_server = RawPeer::start(&cluster, raw_server);
+        raw_server.observe_term(term);
         for _ in 0..MAX_ELECTION_MS / 100 {
-            raw.request_votes(&rest);
+            raw_server.request_votes(&rest);
             cluster.sleep_ms(100).await;
             if cluster.agreed_leader(&rest).is_some() {
                 break;
@@ -400,8 +400,8 @@ fn raw_disruptor(seed: u64) -> Run {
         })?;
         // The requests must not depose the new leader either.
         for _ in 0..10 {
-            raw.request_votes(&rest);
-            cluster.hold_leader(&rest, elected, 100).await?;
+            raw_server.request_votes(&rest);
+            cluster.expect_stable_leader(&rest, elected, 100).await?;
         }
         Ok(())
     })
@@ -424,6 +424,6 @@ fn lossy_network(seed: u64) -> Run {
         cluster.sim.links(&Link::reliable());
         cluster.sleep_ms(100).await;
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&servers, elected, 1_000).await
+        cluster.expect_stable_leader(&servers, elected, 1_000).await
     })
 }

@@ -45,7 +45,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_01_agree", 1, "§5.3", &["L2", "L3", "L4", "L5", "L7", "L8"],
             "Ten commands are delivered to all three servers in order.", agree),
         scenario("lab2b_06_network_traffic", 1, "§5.3", &["L3", "L5"],
-            "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.", bytes),
+            "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.", network_traffic),
         scenario("lab2b_07_followers_fail", 1, "§5.3", &["L3", "L4"],
             "Followers are disconnected one after another: two of three servers can deliver commands, but one alone \
              cannot.", followers_fail),
@@ -58,9 +58,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "With three of five servers disconnected, no command is committed; after they reconnect, the \
              next command is delivered.", no_quorum),
         scenario("lab2b_11_concurrent", 1, "§5.3", &["L3", "L8"],
-            "Five commands proposed concurrently in one term are all delivered.", concurrent),
+            "Five commands proposed concurrently in one term are all delivered.", concurrent_proposals),
         scenario("lab2b_12_uncommitted_entries_discarded", 1, "§5.3", &["L5", "L11"],
-            "A disconnected leader accepts three commands, which are discarded after it rejoins.", orphans),
+            "A disconnected leader accepts three commands, which are discarded after it rejoins.", uncommitted_entries_discarded),
         scenario("lab2b_13_fast_backtracking", 2, "§5.3", &["L5", "L6", "L11"],
             "Five servers with long conflicting logs converge quickly.", backup),
         scenario("lab2b_19_unknown_term", 1, "§5.3", &["L5", "L11"],
@@ -77,7 +77,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              other command follows.", last_command),
         scenario("lab2b_23_even_split", 1, "§5.3", &["L3", "L5"],
             "When four servers are split into two halves, neither half commits a command; when the partition heals, \
-             commits resume.", halves),
+             commits resume.", even_split),
         scenario("lab2b_24_adversary", 2, "§5.3", &["L2", "L3", "L5"],
             "An adversary injects faults right after events, and holds messages back. \
              Whenever it stops, all logs converge.",
@@ -97,12 +97,12 @@ fn agree(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_01_agree", 3), async |cluster| {
         let servers = cluster.all();
         cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.never_delivered("", "no command had been proposed yet")?;
+        cluster.check_never_delivered("", "no command had been proposed yet")?;
         cluster.agree_many("c", 10, &servers).await
     })
 }
 
-fn bytes(seed: u64) -> Run {
+fn network_traffic(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_06_network_traffic", 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
@@ -143,7 +143,7 @@ fn followers_fail(seed: u64) -> Run {
         let isolated = cluster.leader_among(&servers).unwrap_or(leader);
         cluster.propose_all(isolated, "lonely", 1).await;
         cluster.sleep_ms(2_000).await;
-        cluster.never_delivered("lonely", "it could reach only one of three servers")
+        cluster.check_never_delivered("lonely", "it could reach only one of three servers")
     })
 }
 
@@ -161,8 +161,8 @@ fn leaders_fail(seed: u64) -> Run {
             cluster.propose_all(*server, "lonely", 1).await;
         }
         cluster.sleep_ms(2_000).await;
-        cluster.never_delivered("lonely", "no two servers were connected")?;
-        cluster.never_delivered("orphan", "its leader was disconnected")
+        cluster.check_never_delivered("lonely", "no two servers were connected")?;
+        cluster.check_never_delivered("orphan", "its leader was disconnected")
     })
 }
 
@@ -219,13 +219,13 @@ fn no_quorum(seed: u64) -> Run {
         cut.iter().for_each(|server| cluster.isolate(*server));
         cluster.propose_all(leader, "unsure", 1).await;
         cluster.sleep_ms(2_000).await;
-        cluster.never_delivered("unsure", "three of five servers were disconnected")?;
+        cluster.check_never_delivered("unsure", "three of five servers were disconnected")?;
         cluster.sim.heal_all(&servers);
         cluster.agree(b"next", &servers).await
     })
 }
 
-fn halves(seed: u64) -> Run {
+fn even_split(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_23_even_split", 4), async |cluster| {
         let servers = cluster.all();
         for round in 0..5 {
@@ -238,7 +238,8 @@ fn halves(seed: u64) -> Run {
             for server in &servers {
                 cluster.propose_all(*server, &format!("half {round} later "), 1).await;
             }
-            cluster.never_delivered(&format!("half {round}"), "it could reach only two of four servers")?;
+            cluster
+                .check_never_delivered(&format!("half {round}"), "it could reach only two of four servers")?;
             // Commands that reached only half of the servers may or may not be committed now.
             cluster.sim.heal_all(&servers);
             cluster.agree(format!("healed {round}").as_bytes(), &servers).await?;
@@ -247,7 +248,7 @@ fn halves(seed: u64) -> Run {
     })
 }
 
-fn concurrent(seed: u64) -> Run {
+fn concurrent_proposals(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_11_concurrent", 3), async |cluster| {
         let servers = cluster.all();
         for attempt in 0..5 {
@@ -288,7 +289,7 @@ fn concurrent(seed: u64) -> Run {
     })
 }
 
-fn orphans(seed: u64) -> Run {
+fn uncommitted_entries_discarded(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_12_uncommitted_entries_discarded", 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
@@ -305,7 +306,7 @@ fn orphans(seed: u64) -> Run {
         cluster.rejoin(second);
         cluster.agree(b"4", &servers).await?;
         cluster.await_convergence(&servers, 1_000).await?;
-        cluster.never_delivered("orphan", "the leader that accepted it was disconnected")
+        cluster.check_never_delivered("orphan", "the leader that accepted it was disconnected")
     })
 }
 
@@ -315,18 +316,18 @@ fn rpc_counts(seed: u64) -> Run {
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.sleep_ms(300).await;
-        let before = cluster.appends();
+        let before = cluster.append_counts();
         for n in 1..=10 {
             cluster.propose(leader, format!("c{n}").as_bytes()).await;
         }
         cluster.agree(b"c11", &servers).await?;
         cluster.sleep_ms(100).await;
-        let with_commands = cluster.appends().0 - before.0;
-        let idle = cluster.appends().1 - before.1;
+        let appends_with_commands = cluster.append_counts().0 - before.0;
+        let idle = cluster.append_counts().1 - before.1;
         check_message_count(
             &cluster,
             leader,
-            with_commands,
+            appends_with_commands,
             30,
             "non-empty AppendEntries messages for ten concurrent commands",
         )?;
@@ -393,16 +394,16 @@ fn last_command(seed: u64) -> Run {
         let servers = cluster.all();
         let mut pauses = cluster.sim.stream("pauses");
         for round in 1..=30 {
-            let agreed = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+            let agreed_leader = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let names: Vec<String> = (1..=4).map(|n| format!("{round}.{n}")).collect();
             for name in &names {
-                cluster.propose(agreed.0, name.as_bytes()).await;
+                cluster.propose(agreed_leader.0, name.as_bytes()).await;
                 cluster.sleep_ms(pauses.draw(0..=20)).await;
             }
             cluster.sleep_ms(500).await;
             // If the leader was deposed in the meantime, commands may have been lost.
-            if cluster.agreed_leader(&servers) == Some(agreed) {
-                check_delivered(&cluster, agreed.0, &names)?;
+            if cluster.agreed_leader(&servers) == Some(agreed_leader) {
+                check_delivered(&cluster, agreed_leader.0, &names)?;
             }
         }
         Ok(())

@@ -31,10 +31,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "All servers crash and restart together, and then leaders and followers crash and restart one at a \
              time: no delivered command is lost.", true, crash_all),
         scenario("lab2c_05_rolling_restarts", 2, "§5.6", &["D1", "L6", "L9"],
-            "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rotating),
+            "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rolling_restarts),
         scenario("lab2c_06_lagging_follower", 2, "§5.6", &["D1", "L9"],
             "The leader and a follower crash while the third server lags behind: that server and the restarted \
-             follower keep the cluster running.", true, laggard),
+             follower keep the cluster running.", true, lagging_follower),
         scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
             "A thousand times, the leader crashes right after accepting a command: delivered commands never change.", true, figure8),
         scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
@@ -88,7 +88,7 @@ fn crash_all(seed: u64) -> Run {
     })
 }
 
-fn rotating(seed: u64) -> Run {
+fn rolling_restarts(seed: u64) -> Run {
     simulate(seed, durable_setup("lab2c_05_rolling_restarts", 5), async |cluster| {
         let servers = cluster.all();
         for round in 0..5usize {
@@ -117,7 +117,7 @@ fn rotating(seed: u64) -> Run {
     })
 }
 
-fn laggard(seed: u64) -> Run {
+fn lagging_follower(seed: u64) -> Run {
     simulate(seed, durable_setup("lab2c_06_lagging_follower", 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
@@ -161,12 +161,12 @@ fn figure8(seed: u64) -> Run {
                 cluster.start_server(crashed[rng.draw(0..=crashed.len() as u64 - 1) as usize]);
             }
         }
-        finish(&cluster, &servers).await
+        heal_and_agree(&cluster, &servers).await
     })
 }
 
 /// Ends all faults, restarts all servers, and checks that they agree.
-async fn finish(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
+async fn heal_and_agree(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
     for server in servers.iter().filter(|server| cluster.state(**server).is_none()) {
         cluster.start_server(*server);
     }
@@ -198,12 +198,12 @@ fn figure8_unreliable(seed: u64) -> Run {
                 cut.push(leader);
             }
             if cut.len() > 2 {
-                let returning = cut.remove(rng.draw(0..=cut.len() as u64 - 1) as usize);
-                cluster.rejoin(returning);
+                let rejoining_server = cut.remove(rng.draw(0..=cut.len() as u64 - 1) as usize);
+                cluster.rejoin(rejoining_server);
                 cut.iter().for_each(|server| cluster.isolate(*server));
             }
         }
-        finish(&cluster, &servers).await
+        heal_and_agree(&cluster, &servers).await
     })
 }
 
@@ -244,7 +244,7 @@ async fn run_churn(cluster: Cluster) -> ScenarioResult {
     cluster.sleep_ms(100).await;
     clients.stop();
     // Every command that was delivered to one server must then be delivered to all.
-    finish(&cluster, &servers).await
+    heal_and_agree(&cluster, &servers).await
 }
 
 fn pick(rng: &mut Stream, servers: &[Server]) -> Server {

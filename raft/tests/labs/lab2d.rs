@@ -30,7 +30,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2d", "lab2d_02_snapshot_chunks", "snapshot_chunks", 2, "Figure 13", &["L10"],
             "A snapshot is received in chunks, some duplicated and some out of order."),
         scenario("lab2d_03_log_is_compacted", 2, "§7", &["L10", "L12"],
-            "With a snapshot every ten commands, the log, term and vote take up less than 2,000 bytes on disk.", trimmed),
+            "With a snapshot every ten commands, the log, term and vote take up less than 2,000 bytes on disk.", log_is_compacted),
         scenario("lab2d_04_install", 2, "§7", &["L10", "L12"],
             "A disconnected follower that needs compacted log entries receives the snapshot, and no snapshot is \
              sent unnecessarily.", install),
@@ -62,7 +62,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              snapshot."),
         scenario("lab2d_15_large_snapshot_unreliable", 0, "§7", &["L10"],
             "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have arrived \
-             are not sent again. A late chunk of an older snapshot does not stall a transfer.", long_unreliable),
+             are not sent again. A late chunk of an older snapshot does not stall a transfer.", large_snapshot_unreliable),
         scenario("lab2d_16_adversary", 2, "§7", &["L10", "L12"],
             "An adversary injects faults right after events, and holds messages back. \
              Servers take and send snapshots meanwhile.",
@@ -74,7 +74,7 @@ fn snapshot_setup(name: &'static str) -> Setup {
     Setup { durability: Durability::Real, snapshot_every: 10, ..Setup::new(name, 3) }
 }
 
-fn trimmed(seed: u64) -> Run {
+fn log_is_compacted(seed: u64) -> Run {
     simulate(seed, snapshot_setup("lab2d_03_log_is_compacted"), async |cluster| {
         let servers = cluster.all();
         for round in 0..10 {
@@ -126,7 +126,7 @@ fn check_log_size(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
 fn install(seed: u64) -> Run {
     simulate(seed, snapshot_setup("lab2d_04_install"), async |cluster| {
         run_outages(cluster.clone(), false).await?;
-        let installs = cluster.installs();
+        let installs = cluster.install_count();
         record_measurement("InstallSnapshot messages for ten follower outages", installs, MAX_INSTALLS);
         if installs > MAX_INSTALLS {
             return Err(unmet(
@@ -146,7 +146,7 @@ fn install(seed: u64) -> Run {
 }
 
 fn install_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: lossy(), ..snapshot_setup("lab2d_05_install_unreliable") };
+    let setup = Setup { link: lossy_link(), ..snapshot_setup("lab2d_05_install_unreliable") };
     simulate(seed, setup, async |cluster| run_outages(cluster, false).await)
 }
 
@@ -154,7 +154,7 @@ fn install_unreliable(seed: u64) -> Run {
 /// them.
 const MAX_SNAPSHOT_TRANSFER_S: u64 = 60;
 
-fn long_unreliable(seed: u64) -> Run {
+fn large_snapshot_unreliable(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_large_snapshot_unreliable") };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
@@ -203,9 +203,9 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     burst(cluster, "newer ", 12, &rest).await?;
     delay(20);
     let before = cluster.sim.counters().bytes;
-    let goal = cluster.state(leader).map_or(0, |state| state.commit_index);
+    let target_index = cluster.state(leader).map_or(0, |state| state.commit_index);
     for _ in 0..MAX_SNAPSHOT_TRANSFER_S * 10 {
-        if cluster.state(isolated).is_some_and(|state| state.commit_index >= goal) {
+        if cluster.state(isolated).is_some_and(|state| state.commit_index >= target_index) {
             let bytes_sent = cluster.sim.counters().bytes - before;
             record_measurement(
                 "bytes sent for a 30,000-byte snapshot",
@@ -246,11 +246,11 @@ fn install_crash(seed: u64) -> Run {
 }
 
 fn install_crash_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: lossy(), ..snapshot_setup("lab2d_07_install_crash_unreliable") };
+    let setup = Setup { link: lossy_link(), ..snapshot_setup("lab2d_07_install_crash_unreliable") };
     simulate(seed, setup, async |cluster| run_outages(cluster, true).await)
 }
 
-fn lossy() -> Link {
+fn lossy_link() -> Link {
     Link::unreliable().duplicating(100)
 }
 
@@ -331,6 +331,6 @@ fn conflicts(seed: u64) -> Run {
             cluster.agree(format!("r{round} all").as_bytes(), &servers).await?;
         }
         cluster.await_convergence(&servers, 2_000).await?;
-        cluster.never_delivered("orphan", "it could not reach a quorum")
+        cluster.check_never_delivered("orphan", "it could not reach a quorum")
     })
 }

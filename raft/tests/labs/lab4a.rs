@@ -48,34 +48,34 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              timeout and without losing a command.", transfers::transfer),
         scenario("lab4a_08_transfer_to_unreachable", 3, "thesis §3.10", &["E4"],
             "A leadership transfer to an unreachable server fails: the old leader remains the leader and \
-             delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfers::transfer_to_laggard),
+             delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfers::transfer_to_unreachable),
         scenario("lab4a_09_leader_disconnected", 4, "§6", &["M1", "M2", "M3"],
             "The leader is disconnected at each step of a membership change: the next leader completes or \
-             reverts the change.", leader_cut),
+             reverts the change.", leader_disconnected),
         scenario("lab4a_10_crash", 4, "§6", &["M1", "M3", "L9"],
             "All servers crash during a membership change, after snapshots have replaced log entries: they recover \
              the membership from disk.", crash),
         scenario("lab4a_11_even_cluster_sizes", 3, "§6", &["M1", "M2"],
             "A cluster shrinks from four servers to two and grows to four again: half of the servers are \
-             never a majority.", even_sets),
+             never a majority.", even_cluster_sizes),
         scenario("lab4a_12_under_load", 3, "§6", &["M1", "M2", "M3", "M4"],
             "A cluster grows from three to five servers and shrinks again, ten times, on a lossy network \
              while clients propose commands: nothing is lost.", under_load),
         scenario("lab4a_13_invalid_requests", 3, "§6, thesis §3.10", &["M1"],
             "A follower immediately refuses a membership change, and a leader immediately refuses to \
-             transfer leadership to a server that is not a voter.", requests::refused),
+             transfer leadership to a server that is not a voter.", requests::invalid_requests),
         scenario("lab4a_14_transfer_to_any", 3, "thesis §3.10", &["E4"],
             "A leader picks its own successor for a leadership transfer while one follower is down: it chooses the \
              follower that is running. Commands that waited for a failed transfer survive a crash.",
             requests::transfer_to_any),
         scenario("lab4a_15_duplicate_messages", 3, "thesis §3.10", &["E4"],
             "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
-             stable leader.", requests::repeated),
+             stable leader.", requests::duplicate_messages),
         scenario("lab4a_16_one_new_server_down", 2, "thesis §4.2.1", &["M1"],
             "Two servers are added while clients propose commands, but one of them is down: the leader gives up on \
-             it, even though the other is running.", requests::one_of_two),
+             it, even though the other is running.", requests::one_new_server_down),
         scenario("lab4a_17_slow_new_servers", 3, "thesis §4.2.1", &["M1", "M3", "M4"],
-            "Two of three servers are replaced by two servers on slow links, while clients propose commands.", requests::far_away),
+            "Two of three servers are replaced by two servers on slow links, while clients propose commands.", requests::slow_new_servers),
         scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
             "A learner receives the log but neither votes nor leads, even while other servers join and leave.", requests::learner),
         scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
@@ -89,19 +89,19 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              the new ones. In a joint configuration, one of the two majorities alone decides nothing.", joining::new_leaders),
         scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
             "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes down during the \
-             transfer, but not merely because the transfer is slow.", joining::long_snapshot),
+             transfer, but not merely because the transfer is slow.", joining::large_snapshot),
         scenario("lab4a_23_reelected_during_change", 1, "§6", &["M1"],
-            "A leader with unreplicated entries is disconnected during a membership change and is later re-elected.", joining::cut_off_changing),
+            "A leader with unreplicated entries is disconnected during a membership change and is later re-elected.", joining::reelected_during_change),
         scenario("lab4a_24_leader_leaves_lossy", 1, "§6, thesis §4.2.2", &["M1", "M3"],
-            "Leaders remove themselves on a network that loses messages: none of them remains leader.", joining::leaves_unheard),
+            "Leaders remove themselves on a network that loses messages: none of them remains leader.", joining::leader_leaves_lossy),
         scenario("lab4a_25_very_slow_new_server", 1, "thesis §4.2.1", &["M1"],
             "A new server's replies take longer than an election timeout: either it joins or the leader gives up on \
-             it, and the leader reports the outcome.", joining::never_quick),
+             it, and the leader reports the outcome.", joining::very_slow_new_server),
         script!("lab4a", "lab4a_26_stale_timeout_now", "old_handover", 1, "thesis §3.10", &["E1"],
             "A stale or duplicate TimeoutNow message does not start another election."),
         scenario("lab4a_27_join_during_transfer", 0, "§6, thesis §3.10", &["M1"],
             "A server joins while the leader is asked to transfer leadership to a server that is down: the \
-             cluster remains available.", joining::both_at_once),
+             cluster remains available.", joining::join_during_transfer),
         scenario("lab4a_28_learner_stays", 0, "§6", &["M1"],
             "The leader is disconnected while a server joins: an existing learner remains a learner.", joining::learner_stays),
         script!("lab4a", "lab4a_29_timeout_now_to_learner", "no_vote", 0, "§6", &[],
@@ -138,7 +138,7 @@ fn remove(seed: u64) -> Run {
         let rest = cluster.others(&[victim]);
         cluster.change(&servers, voters_only(rest.iter().copied())).await?;
         let elected = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&rest, elected, 10_000).await?;
+        cluster.expect_stable_leader(&rest, elected, 10_000).await?;
         cluster.agree(b"without it", &rest).await
     })
 }
@@ -175,7 +175,7 @@ fn never_catches_up(seed: u64) -> Run {
         cluster.agree_many("before ", 5, &initial).await?;
         let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
         cluster.crash(Server(4));
-        let change = cluster.change_at(leader, voters_only(1..=4));
+        let change = cluster.request_change(leader, voters_only(1..=4));
         let commands = cluster.agree_many("during ", 20, &initial);
         let (outcome, commands) = tokio::join!(change, commands);
         commands?;
@@ -202,10 +202,10 @@ fn two_administrators(seed: u64) -> Run {
         let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
         // The second request arrives while the first is waiting for a server that is down. Both must get a response.
         cluster.crash(Server(5));
-        let first = cluster.change_at(leader, voters_only([1, 2, 3, 5]));
+        let first = cluster.request_change(leader, voters_only([1, 2, 3, 5]));
         let second = async {
             cluster.sleep_ms(1_000).await;
-            cluster.change_at(leader, voters_only(1..=4)).await
+            cluster.request_change(leader, voters_only(1..=4)).await
         };
         let (first, second) = tokio::join!(first, second);
         let (_, _) = (first?, second?);
@@ -215,8 +215,10 @@ fn two_administrators(seed: u64) -> Run {
         let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
         let a = voters_only(1..=4);
         let b = voters_only([1, 2, 3, 5]);
-        let (first, second) =
-            tokio::join!(cluster.change_at(leader, a.clone()), cluster.change_at(leader, b.clone()));
+        let (first, second) = tokio::join!(
+            cluster.request_change(leader, a.clone()),
+            cluster.request_change(leader, b.clone())
+        );
         let expected = match (first?, second?) {
             (_, Ok(())) => b,
             (Ok(()), Err(_)) => a,
@@ -235,7 +237,7 @@ fn two_administrators(seed: u64) -> Run {
     })
 }
 
-fn leader_cut(seed: u64) -> Run {
+fn leader_disconnected(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_09_leader_disconnected", 3, 5), async |cluster| {
         let mut now: Vec<Server> = voters(1..=3);
         // Each step of a change takes a few milliseconds.
@@ -243,7 +245,7 @@ fn leader_cut(seed: u64) -> Run {
             let (leader, _) = cluster.await_leader(&now, MAX_ELECTION_MS).await?;
             cluster.agree(format!("before the cut after {after_ms} ms").as_bytes(), &now).await?;
             let target = if now.len() == 3 { voters(1..=5) } else { voters(1..=3) };
-            let change = cluster.change_at(leader, voters_only(target.iter().copied()));
+            let change = cluster.request_change(leader, voters_only(target.iter().copied()));
             let cut = async {
                 cluster.sleep_ms(after_ms).await;
                 cluster.isolate(leader);
@@ -273,7 +275,7 @@ fn crash(seed: u64) -> Run {
             let old = if round % 2 == 0 { voters(1..=3) } else { voters(1..=5) };
             cluster.agree_many(&format!("round {round} "), 15, &old).await?;
             let (leader, _) = cluster.await_leader(&old, MAX_ELECTION_MS).await?;
-            let change = cluster.change_at(leader, voters_only(target.iter().copied()));
+            let change = cluster.request_change(leader, voters_only(target.iter().copied()));
             let crash = async {
                 cluster.sleep_ms(3 * (round + 1)).await;
                 servers.iter().for_each(|server| cluster.crash(*server));
@@ -297,17 +299,17 @@ fn crash(seed: u64) -> Run {
     })
 }
 
-fn even_sets(seed: u64) -> Run {
+fn even_cluster_sizes(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_11_even_cluster_sizes", 4, 4), async |cluster| {
         let servers = cluster.all();
-        let first_two = voters(1..=2);
+        let initial_voters = voters(1..=2);
         cluster.agree(b"before", &servers).await?;
         cluster.change(&servers, voters_only(1..=2)).await?;
-        cluster.agree(b"of two", &first_two).await?;
+        cluster.agree(b"of two", &initial_voters).await?;
         cluster.isolate(Server(2));
-        cluster.await_no_leader(&first_two, "one of the two voters was disconnected").await?;
+        cluster.await_no_leader(&initial_voters, "one of the two voters was disconnected").await?;
         cluster.rejoin(Server(2));
-        cluster.change(&first_two, voters_only(1..=4)).await?;
+        cluster.change(&initial_voters, voters_only(1..=4)).await?;
         cluster.isolate(Server(3));
         cluster.isolate(Server(4));
         cluster.await_no_leader(&servers, "two of the four voters were disconnected").await?;

@@ -7,7 +7,7 @@
 //! incorrect lab 4A solution can therefore neither help a script nor count against it.
 
 use crate::attack_scripts::{cluster, students_script};
-use crate::harness::judged;
+use crate::harness::simulate_without_servers;
 use crate::script::{self, Script};
 use crate::setup::Setup;
 use anyhow::bail;
@@ -69,17 +69,17 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
         Ok(script) => script,
         Err(error) => return invalid_script_run(name, error.to_string()),
     };
-    let safe = Script { mode: None, skip_impossible: true, ..script.clone() };
-    let attacked = script::run(name, HANDOUT, None, script);
-    match &attacked.ending {
+    let safe_script = Script { mode: None, skip_impossible: true, ..script.clone() };
+    let attack_run = script::run(name, HANDOUT, None, script);
+    match &attack_run.ending {
         Ending::Violation(broken)
-            if FIGURE_3_RULES.contains(&broken.rule.id) && was_elected(mode, &attacked) =>
+            if FIGURE_3_RULES.contains(&broken.rule.id) && was_elected(mode, &attack_run) =>
         {
-            let safe_run = script::run(name, HANDOUT, None, safe);
+            let safe_run = script::run(name, HANDOUT, None, safe_script);
             if !matches!(safe_run.ending, Ending::Completed) {
                 return blame_student_code(safe_run, "Even with a safe membership change: ");
             }
-            Run { ending: Ending::Wanted(broken.clone()), ..attacked }
+            Run { ending: Ending::Wanted(broken.clone()), ..attack_run }
         }
         Ending::Completed => {
             let message =
@@ -87,9 +87,9 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
             let advice = "It should end with a leader that is missing a committed entry, or with two leaders in one \
                  term.";
             let unmet = unmet("Figure 3", message, advice, Vec::new());
-            Run { ending: Ending::Expectation(unmet), ..attacked }
+            Run { ending: Ending::Expectation(unmet), ..attack_run }
         }
-        _ => blame_student_code(attacked, "The unsafe mode does not cause this: "),
+        _ => blame_student_code(attack_run, "The unsafe mode does not cause this: "),
     }
 }
 
@@ -149,7 +149,7 @@ fn parse_script(text: &str, mode: UnsafeMode) -> anyhow::Result<Script> {
 
 /// Returns the failed run for a script that cannot be played.
 fn invalid_script_run(name: &'static str, reason: String) -> Run {
-    judged(0, Setup::new(name, 1), async move |_, _| {
+    simulate_without_servers(0, Setup::new(name, 1), async move |_, _| {
         let advice = "The comment at the top of raft/src/attacks.rs describes the steps.";
         Err(unmet("the handout", format!("The script cannot be played: {reason}."), advice, Vec::new()))
     })

@@ -42,20 +42,20 @@ impl Cluster {
         via: &[Server],
         servers: &[Server],
     ) -> Result<(), Expectation> {
-        let mut waited = 0;
-        while waited < AGREE_TIMEOUT_MS {
+        let mut waited_ms = 0;
+        while waited_ms < AGREE_TIMEOUT_MS {
             let proposed = match self.leader_among(via) {
                 Some(leader) => self.propose(leader, command).await.is_some(),
                 None => false,
             };
-            let until = waited + if proposed { RETRY_INTERVAL_MS } else { POLL_MS };
-            while waited < until {
+            let until = waited_ms + if proposed { RETRY_INTERVAL_MS } else { POLL_MS };
+            while waited_ms < until {
                 self.deliveries.borrow().check()?;
                 if self.deliveries.borrow().count(command, servers) == servers.len() {
                     return Ok(());
                 }
                 self.sleep_ms(POLL_MS).await;
-                waited += POLL_MS;
+                waited_ms += POLL_MS;
             }
         }
         let is_missing_command = |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
@@ -101,10 +101,11 @@ impl Cluster {
         let last = leader_state.last_index;
         let committed = leader_state.commit_index;
         let own_commit = state.commit_index;
-        let shorter = |other: &Server| self.state(*other).is_some_and(|state| state.last_index < last);
+        let has_shorter_log =
+            |other: &Server| self.state(*other).is_some_and(|state| state.last_index < last);
         // An uncommitted entry might still need to be replicated to any of the other servers.
         let others = if committed < last { servers } else { &missing[..1] };
-        Some(if let Some(other) = others.iter().copied().find(shorter) {
+        Some(if let Some(other) = others.iter().copied().find(has_shorter_log) {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
                     "{other} should keep the chunks it has received for the snapshot up to {upto} until it has all \
@@ -118,7 +119,7 @@ impl Cluster {
             }
             let snapshot = self.raft(leader).map_or(0, |raft| raft.snapshot_index());
             let expected = if self.state(other).is_some_and(|state| state.last_index < snapshot) {
-                let origin = if self.restarted_from(leader) == Some(snapshot) {
+                let origin = if self.restart_snapshot_index(leader) == Some(snapshot) {
                     ", which it read from its disk when it restarted"
                 } else {
                     ""
@@ -152,7 +153,7 @@ impl Cluster {
     }
 
     /// Checks that no command with the prefix `name` was delivered to any server.
-    pub(crate) fn never_delivered(&self, name: &str, reason: &str) -> Result<(), Expectation> {
+    pub(crate) fn check_never_delivered(&self, name: &str, reason: &str) -> Result<(), Expectation> {
         self.deliveries.borrow().check_never_delivered(name, reason)
     }
 
@@ -174,7 +175,7 @@ impl Cluster {
             self.sleep_ms(POLL_MS).await;
         }
         let max_count = self.deliveries.borrow().order().len();
-        let waited = match within_ms {
+        let waited_ms = match within_ms {
             0..1_000 => format!("{within_ms} ms"),
             _ => format!("{} s", within_ms / 1_000),
         };
@@ -187,7 +188,7 @@ impl Cluster {
         Err(unmet(
             "§5.3",
             format!(
-                "{waited} after the last fault, not all {max_count} commands had been delivered to {}.",
+                "{waited_ms} after the last fault, not all {max_count} commands had been delivered to {}.",
                 list(&lagging)
             ),
             self.next_step(&lagging, servers)

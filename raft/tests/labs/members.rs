@@ -46,14 +46,14 @@ impl From<Server> for ServerNumber {
 
 impl Cluster {
     /// Requests a membership change from one server, which must answer regardless of the outcome.
-    pub(crate) async fn change_at(&self, server: Server, members: Membership) -> Answer {
+    pub(crate) async fn request_change(&self, server: Server, members: Membership) -> Answer {
         let voters: Vec<Server> = members.voters().iter().copied().collect();
         let action = format!("to make {} the voters", list(&voters));
         self.await_answer(server, &action, !voters.is_empty(), async |raft| raft.change(members).await).await
     }
 
     /// Asks one server to transfer leadership to another. It must answer regardless of the outcome.
-    pub(crate) async fn transfer_at(&self, server: Server, to: Server) -> Answer {
+    pub(crate) async fn request_transfer(&self, server: Server, to: Server) -> Answer {
         let is_valid =
             self.raft(server).is_some_and(|raft| raft.members().voters().contains(&to)) && to != server;
         self.await_answer(server, &format!("to transfer leadership to {to}"), is_valid, async |raft| {
@@ -127,7 +127,7 @@ impl Cluster {
         let mut seen = None;
         while (self.sim.now().as_millis() as u64) < end {
             if let Some(leader) = self.leader_among(via) {
-                match self.change_at(leader, members.clone()).await? {
+                match self.request_change(leader, members.clone()).await? {
                     Ok(()) => return Ok(()),
                     Err(ChangeError::Busy)
                         if self.state(leader).is_some_and(|state| state.commit_index == state.last_index) =>

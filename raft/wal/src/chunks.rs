@@ -23,7 +23,7 @@ const VERSION: u64 = 1;
 const MAGIC: u64 = u64::from_le_bytes(*b"raft-snp");
 
 /// Returns the error for a file whose content has changed since it was written.
-pub(crate) fn damaged(reason: impl Into<String>) -> io::Error {
+pub(crate) fn corruption_error(reason: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.into())
 }
 
@@ -119,26 +119,28 @@ pub(crate) fn check_header(file: &dyn Blob, disk: u64, descriptor: &Descriptor) 
     if header.strip_prefix(&*expected).is_some_and(|rest| rest.iter().all(|byte| *byte == 0)) {
         return Ok(());
     }
-    Err(damaged(match (header.get(..8) == expected.get(..8), header.get(8..16), header.get(16..24)) {
-        (false, ..) => "the snapshot file is incomplete or has an invalid format",
-        (_, version, _) if version != expected.get(8..16) => "unsupported format version",
-        (_, _, disk) if disk != expected.get(16..24) => "it belongs to another disk",
-        _ => "the header is damaged",
-    }))
+    Err(corruption_error(
+        match (header.get(..8) == expected.get(..8), header.get(8..16), header.get(16..24)) {
+            (false, ..) => "the snapshot file is incomplete or has an invalid format",
+            (_, version, _) if version != expected.get(8..16) => "unsupported format version",
+            (_, _, disk) if disk != expected.get(16..24) => "it belongs to another disk",
+            _ => "the header is damaged",
+        },
+    ))
 }
 
 /// Reads a chunk of `length` bytes and checks it.
 pub(crate) fn read_chunk(file: &dyn Blob, chunk: u64, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = file.read_at(chunk_offset(chunk), length + 4)?;
     if bytes.len() as u64 != length + 4 {
-        return Err(damaged(format!(
+        return Err(corruption_error(format!(
             "the file is truncated at byte {}",
             chunk_offset(chunk) + bytes.len() as u64
         )));
     }
     let sum = bytes.split_off(length as usize);
     if sum != crc32fast::hash(&bytes).to_le_bytes() {
-        return Err(damaged(format!("the chunk at byte {} is damaged", chunk_offset(chunk))));
+        return Err(corruption_error(format!("the chunk at byte {} is damaged", chunk_offset(chunk))));
     }
     Ok(bytes)
 }

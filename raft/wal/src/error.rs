@@ -106,7 +106,7 @@ fn format_location(file: &Path, byte: Option<u64>) -> String {
 }
 
 /// Adds the failed operation to an I/O error: `.map_err(while_trying_to("read", path))`.
-pub(crate) fn while_trying_to<'a>(
+pub(crate) fn io_context<'a>(
     action: &'static str,
     path: &'a Path,
 ) -> impl FnOnce(io::Error) -> OpenError + use<'a> {

@@ -7,7 +7,7 @@
 //!
 //! Never: attempts to repair the file. A checksum detects corruption.
 
-use crate::error::{OpenError, while_trying_to};
+use crate::error::{OpenError, io_context};
 use crate::files::{Folder, replace};
 use raft::core::Server;
 use std::io;
@@ -64,7 +64,7 @@ impl IdentityFile {
         let bytes = match folder.open(FILE).and_then(|file| file.read_at(0, 1 << 16)) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(while_trying_to("read", &path)(error)),
+            Err(error) => return Err(io_context("read", &path)(error)),
         };
         let text = String::from_utf8_lossy(&bytes);
         let format = text.lines().next().and_then(|line| line.strip_prefix("format ")?.parse::<u64>().ok());
@@ -81,7 +81,7 @@ impl IdentityFile {
 
     /// Writes the file and makes it durable.
     pub(crate) fn write(&self, folder: &dyn Folder) -> Result<(), OpenError> {
-        replace(folder, FILE, self.encode().as_bytes()).map_err(while_trying_to("write", &folder.path(FILE)))
+        replace(folder, FILE, self.encode().as_bytes()).map_err(io_context("write", &folder.path(FILE)))
     }
 
     /// Checks that the directory belongs to this server.

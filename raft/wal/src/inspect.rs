@@ -4,7 +4,7 @@
 //!
 //! Never: reports whether the server is running. If it is, the end of its log may appear incomplete.
 
-use crate::error::while_trying_to;
+use crate::error::io_context;
 use crate::files::{Folder, RealFolder};
 use crate::identity::{self, IdentityFile};
 use crate::open::{read_segment, scan_log};
@@ -76,7 +76,7 @@ pub fn incarnation(folder: &dyn Folder) -> Result<u32, OpenError> {
 pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     let path = folder.as_ref();
     let folder: Arc<dyn Folder> = Arc::new(RealFolder::read_only(path));
-    let names = folder.names().map_err(while_trying_to("read", path))?;
+    let names = folder.names().map_err(io_context("read", path))?;
     let Some(IdentityFile { identity, disk, incarnation }) = IdentityFile::read(&*folder)? else {
         let reason =
             format!("{} is not a server data directory: it has no `{}` file", path.display(), identity::FILE);
@@ -94,15 +94,17 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         }
         Err(error) => Some(error.to_string()),
     };
-    let counting = [kept_snapshots.newest, kept_snapshots.older]
+    let referenced_snapshots = [kept_snapshots.newest, kept_snapshots.older]
         .into_iter()
         .flatten()
         .map(|snapshot| (snapshot.file_name(), snapshot));
-    let counting: Vec<_> = counting.collect();
-    let mut missing = counting.iter().filter(|(file, _)| !names.contains(file)).map(|(file, _)| file.clone());
+    let referenced_snapshots: Vec<_> = referenced_snapshots.collect();
+    let mut missing =
+        referenced_snapshots.iter().filter(|(file, _)| !names.contains(file)).map(|(file, _)| file.clone());
     let files = names.iter().filter(|name| name.ends_with(".snapshot")).cloned().chain(missing.by_ref());
     let snapshot = |file: String| {
-        let descriptor = counting.iter().find(|(name, _)| *name == file).map(|(_, descriptor)| descriptor);
+        let descriptor =
+            referenced_snapshots.iter().find(|(name, _)| *name == file).map(|(_, descriptor)| descriptor);
         let damage = descriptor.and_then(|descriptor| snapshots.check(descriptor).err());
         SnapshotInfo { file, referenced: descriptor.is_some(), damage }
     };

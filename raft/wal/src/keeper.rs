@@ -51,7 +51,7 @@ impl Keeper {
         reserve: Option<u64>,
         snapshots: Snapshots,
     ) -> Keeper {
-        let checked = Cell::default();
+        let verified_index = Cell::default();
         Keeper {
             folder,
             pool,
@@ -59,7 +59,7 @@ impl Keeper {
             kept: kept_snapshots,
             reserve,
             snapshots,
-            verified_index: checked,
+            verified_index,
             quota_exceeded_at: Cell::default(),
             last_problem: String::new(),
         }
@@ -90,7 +90,7 @@ impl Keeper {
         // Delete old files first, because the new segment may need their space.
         let released = self.delete_obsolete();
         let prepared = self.prepare();
-        self.measure()?;
+        self.measure_space()?;
         released.and(prepared)
     }
 
@@ -109,7 +109,7 @@ impl Keeper {
     }
 
     /// Measures the free disk space.
-    pub(crate) fn measure(&self) -> io::Result<()> {
+    pub(crate) fn measure_space(&self) -> io::Result<()> {
         let snapshot = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
         let reserve = self.reserve.unwrap_or(2 * self.pool.length() + snapshot);
         let free_bytes = if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
@@ -119,10 +119,10 @@ impl Keeper {
 
     fn delete_obsolete(&self) -> io::Result<()> {
         let Some(newest) = &self.kept.newest else { return Ok(()) };
-        let low = self.space_gauge.space().low;
-        let can_drop_older = low && self.is_intact(newest);
-        let older = self.kept.older.as_ref().filter(|_| !can_drop_older);
-        let counts = [Some(newest), older].map(|snapshot| snapshot.map(Descriptor::file_name));
+        let is_space_low = self.space_gauge.space().low;
+        let can_drop_older = is_space_low && self.is_intact(newest);
+        let older_snapshot = self.kept.older.as_ref().filter(|_| !can_drop_older);
+        let counts = [Some(newest), older_snapshot].map(|snapshot| snapshot.map(Descriptor::file_name));
         // Keep any snapshot that is newer than `newest`, because the log might not refer to it yet.
         let old = |name: &String| {
             let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
@@ -132,12 +132,12 @@ impl Keeper {
         for name in self.folder.names()?.into_iter().filter(old) {
             self.folder.remove(&name)?;
         }
-        let upto = match older {
-            Some(older) => older.index,
+        let upto = match older_snapshot {
+            Some(older_snapshot) => older_snapshot.index,
             None if can_drop_older => newest.index,
             None => 0,
         };
-        self.pool.release(upto, !low)
+        self.pool.release(upto, !is_space_low)
     }
 
     /// Returns whether a snapshot is readable and undamaged.

@@ -6,7 +6,7 @@
 //!
 //! Never: creates a new log in a directory that a server has already used.
 
-use crate::error::while_trying_to;
+use crate::error::io_context;
 use crate::files::{Folder, is_full};
 use crate::identity::IdentityFile;
 use crate::metadata::LogMetadata;
@@ -86,7 +86,7 @@ pub(crate) fn open(
 
 /// Initializes the identity of a directory that does not belong to a server yet.
 fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFile, OpenError> {
-    let failed = |error| while_trying_to("use", &folder.path(""))(error);
+    let failed = |error| io_context("use", &folder.path(""))(error);
     let names = folder.names().map_err(failed)?;
     if names.iter().any(|name| name.ends_with(".segment") || name.ends_with(".snapshot")) {
         let reason = "the file is missing, but the directory contains a log".to_owned();
@@ -124,7 +124,7 @@ fn create_log(
         let pool = Arc::new(pool);
         Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
     };
-    let (pool, writer) = start().map_err(while_trying_to("create a log in", &path))?;
+    let (pool, writer) = start().map_err(io_context("create a log in", &path))?;
     IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
     let saved = Saved::default();
     let metadata = LogMetadata::default();
@@ -155,12 +155,12 @@ fn resume_log(
     let incarnation = owner.incarnation.saturating_add(1);
     let owner = IdentityFile { incarnation, ..owner };
     match owner.write(&**folder) {
-        Err(OpenError::Io { why, .. }) if is_full(&why) && !later_segments.is_empty() => {
+        Err(OpenError::Io { why: reason, .. }) if is_full(&reason) && !later_segments.is_empty() => {
             // The disk is full, so free space by removing preallocated segments that are still empty.
-            let last_first = later_segments.drain(..).rev();
-            let removed =
-                last_first.map(|number| folder.remove(&pool::file_name(number)).and_then(|()| folder.sync()));
-            removed.collect::<io::Result<()>>().map_err(while_trying_to("free disk space in", &path))?;
+            let newest_first = later_segments.drain(..).rev();
+            let removed = newest_first
+                .map(|number| folder.remove(&pool::file_name(number)).and_then(|()| folder.sync()));
+            removed.collect::<io::Result<()>>().map_err(io_context("free disk space in", &path))?;
             owner.write(&**folder)?;
         }
         written => written?,
@@ -180,7 +180,7 @@ fn resume_log(
         let pool = Arc::new(pool);
         Ok((pool.clone(), Writer::resume(pool, segment, &tail, &metadata.summary(), options.fsync)?))
     };
-    let (pool, writer) = resume().map_err(while_trying_to("reopen the log in", &path))?;
+    let (pool, writer) = resume().map_err(io_context("reopen the log in", &path))?;
     let committed = tail.committed.min(metadata.last().0);
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
 }
@@ -196,7 +196,7 @@ pub(crate) fn read_saved(folder: &dyn Folder, snapshots: &Snapshots) -> Result<S
 
 /// Reads all segments in order.
 pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, OpenError> {
-    let names = folder.names().map_err(while_trying_to("read", &folder.path("")))?;
+    let names = folder.names().map_err(io_context("read", &folder.path("")))?;
     let numbers: Vec<u64> = names.iter().filter_map(|name| pool::segment_number(name)).collect();
     let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
         return Err(fault(folder, "", None, "the directory contains no log".into()));
@@ -237,7 +237,7 @@ pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Resul
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return Err(fault(folder, &name, None, "the segment is missing".into()));
         }
-        bytes => bytes.map_err(while_trying_to("read", &path))?,
+        bytes => bytes.map_err(io_context("read", &path))?,
     };
     let head = SegmentHeader::decode(&bytes).and_then(|head| {
         if head.disk != disk {

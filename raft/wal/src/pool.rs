@@ -76,7 +76,7 @@ pub fn segment_number(name: &str) -> Option<u64> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Urgency {
     None,
-    Waited,
+    Urgent,
 }
 
 impl Pool {
@@ -129,7 +129,7 @@ impl Pool {
         let _guard = self.lock_files();
         // The keeper may have created it in the meantime.
         let ready = self.state().ready.take();
-        ready.map_or_else(|| self.create_next(Urgency::Waited), Ok)
+        ready.map_or_else(|| self.create_next(Urgency::Urgent), Ok)
     }
 
     fn create_next(&self, urgency: Urgency) -> io::Result<OpenSegment> {

@@ -78,16 +78,16 @@ impl Record<'_> {
     /// Appends the encoded record to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Record::SegmentStart { index, term } => put(out, 1, &[*index, *term]),
+            Record::SegmentStart { index, term } => put_fields(out, 1, &[*index, *term]),
             Record::Hard(hard) => {
-                put(out, 2, &[hard.term, hard.vote.map_or(0, |vote| 1 + u64::from(vote.0))])
+                put_fields(out, 2, &[hard.term, hard.vote.map_or(0, |vote| 1 + u64::from(vote.0))])
             }
             Record::Entry { index, term, command: Some(command) } => {
-                put(out, 3, &[*index, *term, command.len() as u64]);
+                put_fields(out, 3, &[*index, *term, command.len() as u64]);
                 out.extend_from_slice(command);
             }
-            Record::Entry { index, term, command: None } => put(out, 4, &[*index, *term]),
-            Record::Truncate { from } => put(out, 5, &[*from]),
+            Record::Entry { index, term, command: None } => put_fields(out, 4, &[*index, *term]),
+            Record::Truncate { from } => put_fields(out, 5, &[*from]),
             Record::Snapshots(KeptSnapshots { newest, older }) => {
                 out.push(6);
                 for snapshot in [newest, older] {
@@ -96,13 +96,13 @@ impl Record<'_> {
                     out.extend_from_slice(&bytes);
                 }
             }
-            Record::Reset { index, term } => put(out, 7, &[*index, *term]),
+            Record::Reset { index, term } => put_fields(out, 7, &[*index, *term]),
             Record::Continues => out.push(CONTINUES),
         }
     }
 }
 
-fn put(out: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
+fn put_fields(out: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
     out.push(kind);
     numbers.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
 }

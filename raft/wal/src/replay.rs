@@ -17,9 +17,9 @@ pub struct Replay {
     hard: Hard,
     kept: KeptSnapshots,
     /// The index and term of the entry before the first of `entries`. The term is 0 if it is unknown.
-    before: (Index, Term),
+    prev_entry: (Index, Term),
     entries: Vec<Entry>,
-    started: bool,
+    has_records: bool,
 }
 
 /// A server's starting state, and the snapshots that it retains.
@@ -39,13 +39,13 @@ impl Replay {
     }
 
     pub(crate) fn last_index(&self) -> Index {
-        self.before.0 + self.entries.len() as Index
+        self.prev_entry.0 + self.entries.len() as Index
     }
 
     /// Applies the next record. Returns an error if it is inconsistent with the preceding ones.
     pub fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
         match record {
-            Record::SegmentStart { index, term } if !self.started => self.before = (index, term),
+            Record::SegmentStart { index, term } if !self.has_records => self.prev_entry = (index, term),
             Record::SegmentStart { index, .. } if index != self.last_index() => {
                 let last = self.last_index();
                 return Err(format!("the log ends at index {last}, but should end at index {index}").into());
@@ -59,11 +59,11 @@ impl Replay {
             Record::Truncate { from } => self.truncate(from)?,
             Record::Snapshots(snapshots) => self.kept = snapshots,
             Record::Reset { index, term } => {
-                self.before = (index, term);
+                self.prev_entry = (index, term);
                 self.entries.clear();
             }
         }
-        self.started = true;
+        self.has_records = true;
         Ok(())
     }
 
@@ -72,12 +72,12 @@ impl Replay {
         if from == 0 || from - 1 > self.last_index() {
             return Err(format!("entry {from} does not follow entry {}", self.last_index()).into());
         }
-        if from <= self.before.0 {
+        if from <= self.prev_entry.0 {
             // The preceding entry was in a deleted segment, so a snapshot covers it.
-            self.before = (from - 1, 0);
+            self.prev_entry = (from - 1, 0);
             self.entries.clear();
         }
-        self.entries.truncate((from - 1 - self.before.0) as usize);
+        self.entries.truncate((from - 1 - self.prev_entry.0) as usize);
         Ok(())
     }
 
@@ -95,8 +95,8 @@ impl Replay {
             [(newest, self.kept.clone()), (older.clone(), KeptSnapshots { newest: older, older: None })];
         for (index, (snapshot, snapshots)) in fallbacks.into_iter().enumerate() {
             let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
-            if self.before.0 > base.0 {
-                let reason = format!("the log is missing entries {} to {}", base.0 + 1, self.before.0);
+            if self.prev_entry.0 > base.0 {
+                let reason = format!("the log is missing entries {} to {}", base.0 + 1, self.prev_entry.0);
                 return Err(if refused.is_empty() { reason } else { format!("{refused}, and {reason}") });
             }
             match snapshot.as_ref().map_or(Ok(()), &mut check) {
@@ -114,7 +114,7 @@ impl Replay {
     }
 
     fn into_state(mut self, base: (Index, Term), snapshots: KeptSnapshots) -> RecoveredState {
-        let covered = (base.0 - self.before.0).min(self.entries.len() as Index);
+        let covered = (base.0 - self.prev_entry.0).min(self.entries.len() as Index);
         self.entries.drain(..covered as usize);
         let snap = snapshots.newest.as_ref().map(Descriptor::to_snap);
         RecoveredState {

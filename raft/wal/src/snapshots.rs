@@ -7,7 +7,7 @@
 //! Never: decides which snapshots are in use. The log records that, and the keeper deletes the others.
 
 use crate::Descriptor;
-use crate::chunks::{CHUNK_BYTES, ChunkedFile, check_header, damaged, read_chunk};
+use crate::chunks::{CHUNK_BYTES, ChunkedFile, check_header, corruption_error, read_chunk};
 use crate::files::{Blob, Folder};
 use raft::core::{Index, Term};
 use std::io::{self, Read, Write};
@@ -171,8 +171,8 @@ impl Snapshots {
 
     /// Reads the complete snapshot and returns a description of any damage.
     pub(crate) fn check(&self, descriptor: &Descriptor) -> Result<(), String> {
-        let checked = self.open(descriptor).and_then(|mut state| io::copy(&mut state, &mut io::sink()));
-        match checked {
+        let check_result = self.open(descriptor).and_then(|mut state| io::copy(&mut state, &mut io::sink()));
+        match check_result {
             Ok(_) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
                 "the snapshot {} is missing",
@@ -257,7 +257,7 @@ impl Read for SnapshotReader {
                 if self.hasher.clone().finalize() == self.descriptor.checksum {
                     return Ok(0);
                 }
-                let error = damaged("checksum mismatch in the snapshot data");
+                let error = corruption_error("checksum mismatch in the snapshot data");
                 return Err(self.snapshots.add_path(&self.descriptor, error));
             }
             let chunk = load_chunk(&*self.file, &self.descriptor, self.next);
@@ -290,7 +290,9 @@ impl SnapshotReceiver {
     /// Returns an error if the snapshot would become longer than its descriptor specifies, or if the disk fails.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         if bytes.len() as u64 > self.descriptor.length.saturating_sub(self.offset()) {
-            return Err(damaged("received more bytes than the snapshot contains; restart the transfer"));
+            return Err(corruption_error(
+                "received more bytes than the snapshot contains; restart the transfer",
+            ));
         }
         self.chunks.push(bytes)
     }
@@ -311,7 +313,7 @@ impl SnapshotReceiver {
         }
         if chunks.checksum() != descriptor.checksum {
             snapshots.inner.folder.remove(&name)?;
-            return Err(damaged("checksum mismatch in the received snapshot; restart the transfer"));
+            return Err(corruption_error("checksum mismatch in the received snapshot; restart the transfer"));
         }
         let finalized = snapshots.finalize(&name, chunks, &descriptor);
         if finalized.is_err() {

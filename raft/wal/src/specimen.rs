@@ -153,8 +153,8 @@ impl SimulatedLog {
         let mut names = &state.names;
         for change in state.changes[changes..].iter().rev() {
             match change {
-                Change::Written { file, at, before } => undo(&mut files[*file], *at, before),
-                Change::Names(before) => names = before,
+                Change::Written { file, at, old_bytes } => undo(&mut files[*file], *at, old_bytes),
+                Change::Names(old_names) => names = old_names,
                 Change::Synced(_) => {}
             }
         }
@@ -163,7 +163,9 @@ impl SimulatedLog {
         for change in state.changes[..changes].iter().rev() {
             match change {
                 Change::Synced(file) => done[*file] = true,
-                Change::Written { file, at, before } if !done[*file] => undo(&mut synced[*file], *at, before),
+                Change::Written { file, at, old_bytes } if !done[*file] => {
+                    undo(&mut synced[*file], *at, old_bytes)
+                }
                 _ => {}
             }
         }
@@ -216,9 +218,9 @@ impl SimulatedLog {
     }
 }
 
-fn undo(file: &mut Vec<u8>, at: usize, before: &[u8]) {
+fn undo(file: &mut Vec<u8>, at: usize, old_bytes: &[u8]) {
     file.truncate(at);
-    file.extend_from_slice(before);
+    file.extend_from_slice(old_bytes);
 }
 
 /// A change to the disk, with the previous contents.
@@ -227,7 +229,7 @@ enum Change {
     Written {
         file: usize,
         at: usize,
-        before: Vec<u8>,
+        old_bytes: Vec<u8>,
     },
     /// The previous file names. Name changes are durable immediately, because the pool syncs each one.
     Names(BTreeMap<String, usize>),
@@ -263,9 +265,9 @@ impl MemoryDisk {
         change: impl FnOnce(&mut BTreeMap<String, usize>) -> Option<()>,
     ) -> io::Result<()> {
         let mut state = self.state();
-        let before = state.names.clone();
+        let old_names = state.names.clone();
         change(&mut state.names).ok_or(io::ErrorKind::NotFound)?;
-        state.changes.push(Change::Names(before));
+        state.changes.push(Change::Names(old_names));
         Ok(())
     }
 }
@@ -344,10 +346,10 @@ impl Blob for MemoryFile {
         let at = offset as usize;
         let end = at + bytes.len();
         // Save everything to the end of the file, so that undoing the change also restores its length.
-        let before = file.get(at..).unwrap_or_default().to_vec();
+        let old_bytes = file.get(at..).unwrap_or_default().to_vec();
         file.resize(file.len().max(end), 0);
         file[at..end].copy_from_slice(bytes);
-        state.changes.push(Change::Written { file: self.file, at, before });
+        state.changes.push(Change::Written { file: self.file, at, old_bytes });
         Ok(())
     }
 

@@ -41,7 +41,7 @@ impl SteppedLog {
             summary: metadata.summary(),
             committed,
             shared_committed: Arc::new(AtomicU64::new(committed)),
-            unproven: false,
+            needs_marker: false,
             health: Ok(()),
         };
         let kept_snapshots = metadata.kept().clone();

@@ -60,7 +60,7 @@ pub(crate) struct LogThread {
     /// The same index, shared with other threads.
     pub(crate) shared_committed: Arc<AtomicU64>,
     /// Whether another batch is needed, either to prove that the last one is durable or to record the commit index.
-    pub(crate) unproven: bool,
+    pub(crate) needs_marker: bool,
     /// The first error.
     pub(crate) health: io::Result<()>,
 }
@@ -79,7 +79,7 @@ impl LogThread {
 
     /// Returns how long to wait for the next request.
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {
-        (self.health.is_ok() && self.unproven && self.writer.fsync).then_some(IDLE_TIMEOUT)
+        (self.health.is_ok() && self.needs_marker && self.writer.fsync).then_some(IDLE_TIMEOUT)
     }
 
     /// Handles a request, or the end of the [idle timeout](Self::idle_timeout).
@@ -98,7 +98,7 @@ impl LogThread {
             Some(Request::Committed(index)) if self.health.is_ok() => {
                 // Record the commit index even while the log is idle: if all other servers are lost, this server is the
                 // only record of which entries are committed.
-                self.unproven |= index > self.committed;
+                self.needs_marker |= index > self.committed;
                 self.commit(index);
             }
             Some(Request::Committed(_)) => {}
@@ -126,7 +126,7 @@ impl LogThread {
         }
         if job.bytes.len() > BATCH_HEADER_BYTES {
             self.writer.append(&mut job.bytes, job.committed)?;
-            self.unproven = true;
+            self.needs_marker = true;
         }
         self.summary = job.summary;
         self.commit(job.committed);
@@ -159,7 +159,7 @@ impl LogThread {
     /// Writes an empty batch to prove that all previous batches are durable.
     pub(crate) fn write_marker(&mut self) -> io::Result<()> {
         self.writer.write_marker(self.committed)?;
-        self.unproven = false;
+        self.needs_marker = false;
         Ok(())
     }
 }

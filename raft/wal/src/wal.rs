@@ -8,7 +8,7 @@
     code"
 )]
 
-use crate::error::while_trying_to;
+use crate::error::io_context;
 use crate::files::{Folder, RealFolder, create_folder};
 use crate::keeper::Keeper;
 use crate::open::{OpenLog, Options, open};
@@ -93,7 +93,7 @@ impl Wal {
         if path.join("journal").exists() {
             return Err(OpenError::Journal(path.to_owned()));
         }
-        create_folder(path).map_err(while_trying_to("make", path))?;
+        create_folder(path).map_err(io_context("make", path))?;
         let lock = acquire_lock(path)?;
         let folder: Arc<dyn Folder> = Arc::new(RealFolder::new(path));
         let opened = open(&folder, identity, &options)?;
@@ -106,7 +106,7 @@ impl Wal {
             ];
             Ok(Workers::Threads(Threads { pool, requests: Some(requests), threads, lock }))
         };
-        Wal::start(folder, opened, &options, start).map_err(while_trying_to("start threads for", path))
+        Wal::start(folder, opened, &options, start).map_err(io_context("start threads for", path))
     }
 
     /// Like [`open`](Wal::open), on a simulated disk. The work of the threads is done by tasks of this host.
@@ -125,7 +125,7 @@ impl Wal {
             pool.stop_throttling();
             Ok(Workers::Tasks(Tasks::start(host, log, keeper, updates)))
         };
-        Wal::start(folder, opened, options, start).map_err(while_trying_to("use", &path))
+        Wal::start(folder, opened, options, start).map_err(io_context("use", &path))
     }
 
     fn start(
@@ -150,7 +150,7 @@ impl Wal {
             shared_committed: stored,
             // The summary was written last. It proves that everything before it is durable, and contains no new data
             // itself.
-            unproven: false,
+            needs_marker: false,
             health: Ok(()),
         };
         let kept_snapshots = metadata.kept().clone();
@@ -163,7 +163,7 @@ impl Wal {
             reserve,
             snapshots.clone(),
         );
-        keeper.measure()?;
+        keeper.measure_space()?;
         let inner = Rc::new(Inner {
             workers: start_workers(Work { pool, log, keeper, updates })?,
             write_buffer: RefCell::new(WriteBuffer::new(metadata, committed)),
@@ -293,7 +293,7 @@ impl Drop for Threads {
 fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
     let path = folder.join("lock");
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(while_trying_to("open", &path))?;
+    let file = file.map_err(io_context("open", &path))?;
     // Call the trait's method explicitly, because newer versions of the standard library also have `File::try_lock`.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),

@@ -33,9 +33,9 @@ impl WriteBuffer {
     /// Updates the commit index. Returns whether the log thread can be notified immediately. If not, the committed
     /// entries may still be in this buffer, and the next job carries the index.
     pub(crate) fn commit(&mut self, index: Index) -> bool {
-        let advanced = index > self.committed;
+        let has_advanced = index > self.committed;
         self.committed = self.committed.max(index);
-        advanced && self.bytes.len() == BATCH_HEADER_BYTES
+        has_advanced && self.bytes.len() == BATCH_HEADER_BYTES
     }
 
     /// Buffers a write and returns the state that will be durable once it has been synced.

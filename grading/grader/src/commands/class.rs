@@ -32,12 +32,12 @@ const RUBRIC: &str = "rubric.toml";
 const TIMES: &str = "times.csv";
 
 /// The paths of the class list and the list of times.
-struct Lists {
+struct ListPaths {
     people: Option<PathBuf>,
     times: Option<PathBuf>,
 }
 
-impl Lists {
+impl ListPaths {
     fn load(&self, rubric: &Rubric) -> Result<(Option<ClassList>, Option<Times>), CliError> {
         let people = self.people.as_ref().map(|path| ClassList::load(path, rubric)).transpose();
         let times = self.times.as_ref().map(|path| Times::load(path, &rubric.time_zone())).transpose();
@@ -52,7 +52,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let class_list_path = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
     // Unlike the class list, times belong to one download, so they are not looked for in the grades folder.
     let times = naming::find_file(&arguments.class, TIMES).map_err(CliError::usage)?;
-    let files = Lists { people: class_list_path, times: arguments.times.clone().or(times) };
+    let files = ListPaths { people: class_list_path, times: arguments.times.clone().or(times) };
     let store = Store::planned(&arguments.out)?;
     if !arguments.dry_run {
         Store::create(&arguments.out)?;
@@ -79,13 +79,13 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
     let mut tests = KitArtifacts::tests_in_handouts(&kit);
     OriginalTests::from_results(&graded).restore(&mut tests);
-    let planned = read_rubric(&tests)?;
-    files.load(&planned)?;
+    let planned_rubric = read_rubric(&tests)?;
+    files.load(&planned_rubric)?;
     if arguments.dry_run {
         let (parts, _) = options.check(&kit)?;
-        let (_, matches) = match_submissions(&mut contents, &files, &planned, &kit)?;
+        let (_, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
         // By this point, every check that could abort a real run has passed.
-        dry_run::print(&contents, &matches, &kit.student_files, &planned, &parts);
+        dry_run::print(&contents, &matches, &kit.student_files, &planned_rubric, &parts);
         return Ok(ExitCode::SUCCESS);
     }
     let mut prepared_kit = PreparedKit::new(kit, options)?;
@@ -111,7 +111,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 /// Matches submissions to students, and prints notes about anything unusual in the class.
 fn match_submissions(
     contents: &mut ClassContents,
-    files: &Lists,
+    files: &ListPaths,
     rubric: &Rubric,
     kit: &Kit,
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {

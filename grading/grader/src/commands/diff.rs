@@ -30,11 +30,11 @@ pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
 
 /// Describes every changed grade and the reasons for the change. Also returns whether any grade dropped.
 pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
-    fn by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
+    fn rows_by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
         rows.iter().map(|row| (&row.member.id, row)).collect()
     }
-    let old = by_id(old);
-    let new = by_id(new);
+    let old = rows_by_id(old);
+    let new = rows_by_id(new);
     let mut out = String::new();
     let mut lower_count = 0;
     let mut unchanged = 0;

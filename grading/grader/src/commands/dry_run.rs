@@ -125,13 +125,13 @@ fn describe_deadlines(
     };
     let mut text = String::new();
     for ((due, deadline), group) in &groups {
-        let is_whole =
+        let is_whole_lab =
             |name: &str| parts.iter().all(|part| lab(part) != name || group.contains(&part.as_str()));
         let mut names: Vec<&str> =
-            group.iter().map(|part| if is_whole(lab(part)) { lab(part) } else { part }).collect();
+            group.iter().map(|part| if is_whole_lab(lab(part)) { lab(part) } else { part }).collect();
         names.dedup();
         let names = if group.len() == parts.len() { String::new() } else { names.join(", ") + " " };
-        let extended = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
+        let extension_note = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
         let verdict = match submission.submitted_at.map(|time| days_late(&zone, *due, time)) {
             None if submission.marked_late => "late by an unknown time".to_owned(),
             None if submission.platform == Platform::Canvas => "on time according to Canvas".to_owned(),
@@ -148,7 +148,7 @@ fn describe_deadlines(
                 }
             }
         };
-        text += &format!("; {names}due {}{extended}: {verdict}", format_time(&zone, *due));
+        text += &format!("; {names}due {}{extension_note}: {verdict}", format_time(&zone, *due));
     }
     text + &person.late_days.map(|days| format!("; {days} late days for the term")).unwrap_or_default()
 }

@@ -44,15 +44,15 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 /// Returns an error if a planted bug no longer applies to the solution.
 pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
     let stubs = kit.stubs();
-    let half = kit.student_files.position(HALF_SOLVED_PART)?;
-    let mut half_done = stubs.clone();
-    for path in kit.student_files.parts[..=half].iter().flat_map(|part| &part.files) {
-        half_done.extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
+    let half_solved_index = kit.student_files.position(HALF_SOLVED_PART)?;
+    let mut half_solved_files = stubs.clone();
+    for path in kit.student_files.parts[..=half_solved_index].iter().flat_map(|part| &part.files) {
+        half_solved_files.extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
     }
     let mut class = vec![
         ("reference".to_owned(), kit.reference.clone()),
         ("bare-starter".to_owned(), stubs),
-        ("half-done".to_owned(), half_done),
+        ("half-done".to_owned(), half_solved_files),
     ];
     for &(name, path, old, new) in PLANTED_BUGS {
         let text = kit.reference.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();

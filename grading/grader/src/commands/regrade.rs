@@ -23,7 +23,7 @@ pub struct Regrade {
     /// The last part whose solution had been released to students.
     pub solved: Option<String>,
     /// The previous results.
-    graded: Vec<Student>,
+    previous_results: Vec<Student>,
 }
 
 impl Regrade {
@@ -32,7 +32,7 @@ impl Regrade {
     /// # Errors
     /// Returns an error if a file cannot be read.
     pub fn load(store: &Store, students: &[Student]) -> Result<Regrade, CliError> {
-        let mut regrade = Regrade { graded: students.to_vec(), ..Regrade::default() };
+        let mut regrade = Regrade { previous_results: students.to_vec(), ..Regrade::default() };
         for student in students {
             for (part, result) in &student.parts {
                 regrade.seeds.push((part.clone(), result.conditions.seeds));
@@ -74,7 +74,7 @@ impl Regrade {
         options.parts = parts;
         options.solved = self.solved;
         let mut prepared_kit = PreparedKit::new(kit, options)?;
-        prepared_kit.restrict_tests(&self.graded);
+        prepared_kit.restrict_tests(&self.previous_results);
         prepared_kit.limits = CourseLimits::from_rubric(&destination.read_json(RUBRIC)?.unwrap_or_default());
         prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
     }

@@ -71,8 +71,8 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
         {
             return Ok(matches);
         }
-        several => {
-            let ids: Vec<String> = several.iter().map(|row| row.member.display_name()).collect();
+        matching_rows => {
+            let ids: Vec<String> = matching_rows.iter().map(|row| row.member.display_name()).collect();
             return Err(CliError::usage(format!(
                 "`{name}` is ambiguous: it could be {}. Specify one of them",
                 ids.join(" or ")

@@ -44,9 +44,9 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         return returned::main(&store, &part, returned, arguments);
     }
     let rows = submitted_rows(&store, &arguments.student, &part)?;
-    let mut extra = BTreeMap::new();
+    let mut extra_minutes = BTreeMap::new();
     for (student, minutes) in &arguments.extra {
-        extra.extend(show::rows(&store, student)?.into_iter().map(|row| (row.member.id, *minutes)));
+        extra_minutes.extend(show::rows(&store, student)?.into_iter().map(|row| (row.member.id, *minutes)));
     }
     let generator = QuizGenerator::new()?;
     let out = std::path::absolute(&arguments.out).map_err(|error| write_error(&arguments.out, &error))?;
@@ -62,7 +62,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         let id = &row.member.id;
         let folder = out.join(id);
         let solution = solutions.join(format!("{id}.txt"));
-        let minutes = arguments.minutes + extra.get(id).copied().unwrap_or_default();
+        let minutes = arguments.minutes + extra_minutes.get(id).copied().unwrap_or_default();
         let header = format!("Made of {}\n", cache_key(row, &part, &generator.kit.version, arguments.seed));
         if folder.exists() {
             if !std::fs::read_to_string(&solution).is_ok_and(|existing| existing.starts_with(&header)) {

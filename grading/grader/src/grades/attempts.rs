@@ -130,7 +130,7 @@ impl Plan {
     }
 
     /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no such candidate.
-    fn with_lab(
+    fn add_lab(
         &self,
         lab: &[(&String, Vec<Candidate<'_>>)],
         limit: u64,
@@ -161,7 +161,7 @@ pub(super) fn choose(
     attempts: &BTreeMap<String, Vec<Attempt>>,
     rubric: &Rubric,
 ) {
-    let with_candidates = |part: &String| {
+    let part_candidates = |part: &String| {
         let own_attempts =
             member.submission_for(part).and_then(|id| attempts.get(id)).map_or(&[][..], Vec::as_slice);
         candidates(part, member, student, own_attempts, rubric)
@@ -169,7 +169,7 @@ pub(super) fn choose(
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
     let labs: Vec<Vec<_>> = by_deadline(parts.iter(), member, rubric)
         .into_iter()
-        .map(|lab| lab.into_iter().map(|part| (part, with_candidates(part))).collect())
+        .map(|lab| lab.into_iter().map(|part| (part, part_candidates(part))).collect())
         .collect();
     // The best plan for each number of late days that are left.
     let mut plans = BTreeMap::from([(member.budget(rubric).unwrap_or(0), Plan::default())]);
@@ -179,7 +179,7 @@ pub(super) fn choose(
         for (days_left, plan) in std::mem::take(&mut plans) {
             for limit in &limits {
                 let free_days = days_left.min(*limit);
-                let Some(next) = plan.with_lab(lab, *limit, free_days, rubric) else { continue };
+                let Some(next) = plan.add_lab(lab, *limit, free_days, rubric) else { continue };
                 if plans.get(&(days_left - free_days)).is_none_or(|existing| next.is_better_than(existing)) {
                     plans.insert(days_left - free_days, next);
                 }

@@ -93,12 +93,12 @@ impl Gradebook {
             }
             // An adjustment refers to a student or to a whole group's submission. If a student and a submission have
             // the same ID, the student takes precedence.
-            let is_own = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
+            let is_for_member = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
                 Some(people) => people.contains(&position),
                 None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&adjustment.id)),
             };
             let valid = adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
-            let own_adjustments = valid.filter(is_own).cloned().collect();
+            let own_adjustments = valid.filter(is_for_member).cloned().collect();
             attempts::choose(&mut member, &mut student, &attempts, &rubric);
             Row::new(member, student, own_adjustments, &rubric)
         };

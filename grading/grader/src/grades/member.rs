@@ -248,12 +248,12 @@ pub(super) fn update(
         members.push(member);
     }
     // Students who submitted nothing this time and are missing from the class list keep their previous grades.
-    let is_gone = |old: &Member| {
+    let has_left = |old: &Member| {
         old.submission.is_some()
             && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
     };
-    let departed: Vec<Member> = before.iter().filter(|old| is_gone(old)).cloned().collect();
-    Ok([members, departed].concat())
+    let former_members: Vec<Member> = before.iter().filter(|old| has_left(old)).cloned().collect();
+    Ok([members, former_members].concat())
 }
 
 /// Returns the parts that this run does not grade and that were graded from a submission other than `now`.

@@ -99,7 +99,7 @@ fn would_be_converted(text: &str) -> bool {
     let starts_with_digit = text.starts_with(|ch: char| ch.is_ascii_digit());
     let is_number = text.chars().all(|ch| ch.is_ascii_digit() || " .,:/-+eE%".contains(ch));
     let word: String = text.chars().filter(|ch| ch.is_alphabetic()).collect::<String>().to_lowercase();
-    let is_month = word.len() > 2 && MONTHS.iter().any(|[english, _]| english.starts_with(&word));
+    let is_month = word.len() > 2 && MONTHS.iter().any(|[english_name, _]| english_name.starts_with(&word));
     let is_date = text.chars().all(|ch| ch.is_ascii_alphanumeric() || " .,/-".contains(ch))
         && text.contains(|ch: char| ch.is_ascii_digit());
     (starts_with_digit && is_number) || (is_month && is_date)

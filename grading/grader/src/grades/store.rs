@@ -53,9 +53,9 @@ impl Store {
     /// Returns an error if the folder would not be writable.
     pub fn planned(folder: &Path) -> Result<Store, CliError> {
         let absolute = std::path::absolute(folder).map_err(|error| write_error(folder, &error))?;
-        let nearest = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
+        let existing_ancestor = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
         // An anonymous temporary file, which is deleted immediately.
-        tempfile::tempfile_in(nearest).map_err(|error| write_error(folder, &error))?;
+        tempfile::tempfile_in(existing_ancestor).map_err(|error| write_error(folder, &error))?;
         Ok(Store { path: folder.to_owned() })
     }
 

@@ -33,7 +33,7 @@ impl Gradebook {
 
     /// Returns notes about times that are unknown or that students can set.
     pub fn time_notes(&self) -> Vec<String> {
-        let with_source = |source: Option<TimeSource>| {
+        let rows_with_source = |source: Option<TimeSource>| {
             self.names(|row| {
                 row.member
                     .timing
@@ -41,11 +41,11 @@ impl Gradebook {
                     .any(|Timing { submitted, .. }| submitted.as_ref().map(|time| time.source) == source)
             })
         };
-        let unknown = with_source(None).map(|names| {
+        let unknown = rows_with_source(None).map(|names| {
             format!("No submission time is known for {names}, so they count as on time. {USE_TIMES}.")
         });
         let has_effect = self.rubric.late.is_some() || self.rubric.late_days.is_some();
-        let committed = with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
+        let committed = rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
             format!("The grades of {names} depend on commit dates, which students can set. {USE_TIMES} to use those instead.")
         });
         unknown.into_iter().chain(self.unpenalized_note()).chain(committed).collect()

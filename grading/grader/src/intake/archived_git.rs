@@ -33,7 +33,7 @@ fn is_object(path: &[String]) -> bool {
 
 impl ArchivedGit {
     /// Whether this file is needed.
-    pub(super) fn wants(&mut self, path: &[String]) -> bool {
+    pub(super) fn needs_file(&mut self, path: &[String]) -> bool {
         let Some(index) = path.iter().position(|name| name == ".git") else { return false };
         let (root, git_path) = path.split_at(index + 1);
         let name = git_path.join("/");
@@ -61,8 +61,8 @@ impl ArchivedGit {
         };
         let parent = folder.path().join("objects").join(&path[1]);
         fs::create_dir_all(&parent)?;
-        let mut limited = reader.take(MAX_BYTES + 1 - self.bytes);
-        self.bytes += io::copy(&mut limited, &mut File::create(parent.join(&path[2]))?)?;
+        let mut limited_reader = reader.take(MAX_BYTES + 1 - self.bytes);
+        self.bytes += io::copy(&mut limited_reader, &mut File::create(parent.join(&path[2]))?)?;
         Ok(())
     }
 

@@ -60,10 +60,10 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
     let mut chosen = Vec::new();
     for file in student_files.files() {
         let best_match = |root: &&[String]| {
-            let in_tree =
+            let tree_matches =
                 matches.iter().filter(|candidate| candidate.file == file && candidate.root() == *root);
             // An archive may contain a file twice. The last copy wins, as it would when extracting.
-            in_tree.max_by_key(|candidate| candidate.rank())
+            tree_matches.max_by_key(|candidate| candidate.rank())
         };
         match trees.iter().find_map(best_match) {
             Some(best) => {
@@ -116,11 +116,11 @@ fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<St
         Some((folder.join("/"), chosen_match.file.rsplit_once('/')?.0))
     };
     let folders: BTreeMap<String, &'a str> = chosen.iter().filter_map(folder).collect();
-    let in_workspace = |other: &String| {
+    let workspace_path = |other: &String| {
         let (folder, name) = other.rsplit_once('/').unwrap_or(("", other));
         Some(format!("{}/{name}", folders.get(folder)?))
     };
-    others.iter().filter_map(in_workspace).collect()
+    others.iter().filter_map(workspace_path).collect()
 }
 
 /// Finds the workspace file that best matches a candidate.
@@ -133,12 +133,12 @@ fn find_match<'a>(
     if let Some(name) = components.last_mut() {
         *name = names::canonical_name(name);
     }
-    let match_against = |file: &'a str| {
+    let match_file = |file: &'a str| {
         let parts =
             components.iter().rev().zip(file.rsplit('/')).take_while(|(left, right)| left == right).count();
         Match { file, candidate, matched_components: parts, is_full_match: parts == file.split('/').count() }
     };
-    let matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_against).collect();
+    let matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_file).collect();
     let best =
         matches.iter().map(|candidate| candidate.matched_components).max().filter(|parts| *parts > 0)?;
     let best: Vec<&Match<'a>> =
@@ -174,8 +174,8 @@ fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
     let is_kit_file = |candidate: &Match<'_>| {
         // In a workspace every package has a `src` folder, so that name does not distinguish packages.
         let folders = if is_workspace { &candidate.candidate.path } else { candidate.root() };
-        let in_kit = folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
-        !candidate.is_full_match && has_folders && in_kit
+        let is_in_kit = folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
+        !candidate.is_full_match && has_folders && is_in_kit
     };
     matches.into_iter().filter(|candidate| !is_kit_file(candidate)).collect()
 }
@@ -205,16 +205,16 @@ fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
 fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
     /// A selected file, and the paths of its other versions.
     type Copies<'a> = (&'a Match<'a>, BTreeSet<String>);
-    let mut by_trees: BTreeMap<Vec<&[String]>, Vec<Copies<'_>>> = BTreeMap::new();
+    let mut copies_by_trees: BTreeMap<Vec<&[String]>, Vec<Copies<'_>>> = BTreeMap::new();
     for &chosen_match in chosen {
-        let is_other = |other: &&Match<'_>| {
+        let is_different_copy = |other: &&Match<'_>| {
             other.file == chosen_match.file && other.candidate.bytes != chosen_match.candidate.bytes
         };
-        let others: Vec<&Match<'_>> = matches.iter().filter(is_other).collect();
+        let others: Vec<&Match<'_>> = matches.iter().filter(is_different_copy).collect();
         if !others.is_empty() {
             let trees = std::iter::once(chosen_match.root()).chain(others.iter().map(|other| other.root()));
             let others = others.iter().map(|other| other.display_path()).collect();
-            by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
+            copies_by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
         }
     }
     let message = |files: &Vec<Copies<'_>>| {
@@ -234,7 +234,7 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
             ),
         }
     };
-    by_trees.values().map(message).collect()
+    copies_by_trees.values().map(message).collect()
 }
 
 /// Returns a note about all unusual entries of one kind.

@@ -65,16 +65,16 @@ pub(super) struct Collector {
     pub(super) git: Option<ArchivedGit>,
     entries: usize,
     unpacked_bytes: u64,
-    unpack: Unpack,
+    unpack: UnpackFn,
 }
 
 /// Reads a file that may be an archive. Archives can be nested, so the archive readers call this function recursively
 /// through the collector.
-type Unpack = fn(&mut Collector, &str, Input, usize);
+type UnpackFn = fn(&mut Collector, &str, Input, usize);
 
 /// How to handle a file, judging by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Handling {
+pub(super) enum FileHandling {
     Skip,
     Source,
     Archive,
@@ -82,7 +82,7 @@ pub(super) enum Handling {
 }
 
 impl Collector {
-    pub(super) fn new(student_files: &StudentFiles, unpack: Unpack) -> Collector {
+    pub(super) fn new(student_files: &StudentFiles, unpack: UnpackFn) -> Collector {
         let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_lowercase();
         Collector {
             student_file_names: student_files.files().into_iter().chain([OWN_CORE]).map(name).collect(),
@@ -124,30 +124,30 @@ impl Collector {
 
     /// Counts a file or folder toward the entry limit and returns how to handle it. `depth` is the number of enclosing
     /// archives.
-    pub(super) fn classify(&mut self, path: &str, depth: usize) -> Handling {
+    pub(super) fn classify(&mut self, path: &str, depth: usize) -> FileHandling {
         self.entries += 1;
         let (components, is_outside) = names::split_path(path);
-        let Some(name) = components.last() else { return Handling::Skip };
-        if !path.ends_with(['/', '\\']) && self.git.as_mut().is_some_and(|git| git.wants(&components)) {
-            return Handling::History;
+        let Some(name) = components.last() else { return FileHandling::Skip };
+        if !path.ends_with(['/', '\\']) && self.git.as_mut().is_some_and(|git| git.needs_file(&components)) {
+            return FileHandling::History;
         }
         if components.iter().any(|part| SKIPPED_FOLDERS.contains(&part.to_lowercase().as_str()))
             || path.ends_with(['/', '\\'])
         {
-            return Handling::Skip;
+            return FileHandling::Skip;
         }
         if is_outside {
             self.record_anomaly(Anomaly::OutsideArchive, path);
         }
         if self.student_file_names.contains(&names::canonical_name(name)) {
-            return Handling::Source;
+            return FileHandling::Source;
         }
         if name.to_lowercase().ends_with(".rs") && self.other_files.len() < MAX_OTHER_FILES {
             self.other_files.insert(components.join("/"));
         }
         match archives::extension_len(name) {
-            Some(_) if depth < 2 && !name.starts_with('.') => Handling::Archive,
-            _ => Handling::Skip,
+            Some(_) if depth < 2 && !name.starts_with('.') => FileHandling::Archive,
+            _ => FileHandling::Skip,
         }
     }
 
@@ -170,13 +170,13 @@ impl Collector {
     }
 
     /// Reads a file as a source file or an archive, according to `handling`.
-    pub(super) fn read(&mut self, handling: Handling, path: &str, reader: &mut dyn Read, depth: usize) {
+    pub(super) fn read(&mut self, handling: FileHandling, path: &str, reader: &mut dyn Read, depth: usize) {
         match handling {
-            Handling::Skip => {}
-            Handling::Source => self.read_source(path, reader),
+            FileHandling::Skip => {}
+            FileHandling::Source => self.read_source(path, reader),
             // A history that is incomplete cannot be opened, which leaves the submission without a time.
-            Handling::History => drop(self.git.as_mut().map(|git| git.copy(path, reader))),
-            Handling::Archive => {
+            FileHandling::History => drop(self.git.as_mut().map(|git| git.copy(path, reader))),
+            FileHandling::Archive => {
                 let max_bytes =
                     if depth == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
                 match Input::copy_of(reader, max_bytes) {
@@ -235,7 +235,7 @@ impl Collector {
     }
 
     /// Wraps a reader to limit how much data is decompressed and skipped across all archives in the submission.
-    pub(super) fn metered<'a>(&mut self, reader: &'a mut dyn Read) -> MeteredReader<'a> {
+    pub(super) fn metered_reader<'a>(&mut self, reader: &'a mut dyn Read) -> MeteredReader<'a> {
         MeteredReader { reader, remaining: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked_bytes) }
     }
 

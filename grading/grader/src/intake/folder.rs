@@ -1,6 +1,6 @@
 //! Reads folders on disk without ever escaping them, even if they are modified concurrently.
 
-use super::collect::{Anomaly, Collector, Handling};
+use super::collect::{Anomaly, Collector, FileHandling};
 use super::input::Input;
 use super::names;
 use std::fs::File;
@@ -67,11 +67,11 @@ fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
                 Err(error) => collector.record_unreadable(&path, &error),
             },
             kind => match (collector.classify(&path, 0), kind) {
-                (Handling::Skip, _) => {}
+                (FileHandling::Skip, _) => {}
                 (_, Kind::Link) => collector.record_anomaly(Anomaly::Link, &path),
                 (_, Kind::Other) => collector.record_anomaly(Anomaly::SpecialFile, &path),
                 (handling, _) => match folder.file(&name) {
-                    Ok(file) if handling == Handling::Archive => match Input::new(file) {
+                    Ok(file) if handling == FileHandling::Archive => match Input::new(file) {
                         Ok(input) => collector.read_file(&path, input, 0),
                         Err(error) => collector.record_io_error(&path, &error),
                     },

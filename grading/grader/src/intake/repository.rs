@@ -7,7 +7,7 @@
 //! Running git in the student's repository with its dangerous features disabled is not an option, because every version
 //! adds new ones. The existing crates that read repositories contain more code than this whole program.
 
-use super::collect::{Anomaly, Collector, Handling};
+use super::collect::{Anomaly, Collector, FileHandling};
 use super::folder::{Folder, Kind};
 use super::{SubmissionTime, TimeSource};
 use anyhow::{Context, anyhow, bail, ensure};
@@ -172,9 +172,9 @@ impl Repository {
             let [mode, kind, object] = fields[..] else { continue };
             match (mode, kind, collector.classify(path, 0)) {
                 (_, "commit", _) => collector.record_anomaly(Anomaly::Submodule, path),
-                (_, _, Handling::Skip) | (_, "tree", _) => {}
+                (_, _, FileHandling::Skip) | (_, "tree", _) => {}
                 ("120000", ..) => collector.record_anomaly(Anomaly::Link, path),
-                (_, _, Handling::Source) if blobs.len() < 500 => {
+                (_, _, FileHandling::Source) if blobs.len() < 500 => {
                     blobs.push((object.to_owned(), path.to_owned()))
                 }
                 _ => {}
@@ -201,7 +201,7 @@ impl Repository {
                 continue;
             };
             let mut contents = (&mut responses).take(size);
-            collector.read(Handling::Source, path, &mut contents, 0);
+            collector.read(FileHandling::Source, path, &mut contents, 0);
             if contents.limit() > 0 {
                 bail!("a file with the same name as a student file is too large ({size} bytes)");
             }

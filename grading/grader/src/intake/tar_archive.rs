@@ -3,7 +3,7 @@
 //! The `tar` crate reads long file names into memory, regardless of the length that the archive claims. The records
 //! that contain names are therefore parsed here, up to a maximum length.
 
-use super::collect::{Anomaly, Collector, Handling};
+use super::collect::{Anomaly, Collector, FileHandling};
 use super::names;
 use std::io::{self, Read};
 use tar::{Archive, Entry, EntryType, PaxExtensions};
@@ -13,11 +13,11 @@ const MAX_RECORD_BYTES: u64 = 64 * 1024;
 
 /// Reads the archive at `path`. `depth` is the number of enclosing archives.
 pub(super) fn read_archive(collector: &mut Collector, path: &str, reader: &mut dyn Read, depth: usize) {
-    let mut metered = collector.metered(reader);
+    let mut metered = collector.metered_reader(reader);
     let result = for_each_entry(&mut metered, &mut |name, kind, entry| {
         let path = names::join_path(path, name);
         match (collector.classify(&path, depth + 1), kind) {
-            (Handling::Skip, _) => {}
+            (FileHandling::Skip, _) => {}
             (handling, EntryType::Regular | EntryType::Continuous) => {
                 collector.read(handling, &path, entry, depth + 1)
             }

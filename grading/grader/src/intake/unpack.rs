@@ -1,7 +1,7 @@
 //! Chooses the reader for each piece of a submission, and for each archive inside it.
 
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
-use super::collect::{Collector, Handling};
+use super::collect::{Collector, FileHandling};
 use super::input::Input;
 use super::{Location, Piece, folder, tar_archive, zip_archive};
 use flate2::read::MultiGzDecoder;
@@ -41,10 +41,10 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) 
         Some(ArchiveFormat::Unsupported(format)) => collector
             .reject(path, &format!("is {format}, which is not supported. Submit it again as a zip archive.")),
         None => match collector.classify(path, depth) {
-            handling @ (Handling::Source | Handling::History) => {
+            handling @ (FileHandling::Source | FileHandling::History) => {
                 collector.read(handling, path, &mut { input }, depth)
             }
-            Handling::Archive | Handling::Skip
+            FileHandling::Archive | FileHandling::Skip
                 if archives::extension_len(path).is_some() || path.is_empty() =>
             {
                 collector.reject(path, "is damaged or not an archive. Submit it again.")

@@ -1,6 +1,6 @@
 //! Reads zip archives. Only the required entries are decompressed.
 
-use super::collect::{Anomaly, Collector, Handling};
+use super::collect::{Anomaly, Collector, FileHandling};
 use super::input::Input;
 use super::names;
 use zip::ZipArchive;
@@ -32,7 +32,7 @@ pub(super) fn read_entry(
     depth: usize,
 ) {
     let handling = collector.classify(path, depth);
-    if handling == Handling::Skip {
+    if handling == FileHandling::Skip {
         return;
     }
     match archive.by_index(index) {

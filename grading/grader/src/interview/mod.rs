@@ -121,7 +121,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
             note!("{} of {}: {id}", number + 1, rows.len());
             let generator: &QuizGenerator = match &mut generator {
                 Some(generator) => generator,
-                none => none.insert(QuizGenerator::new()?),
+                empty_slot => empty_slot.insert(QuizGenerator::new()?),
             };
             let folder = generator.checkout(&store, row)?;
             generator.questions(&folder, &part, count, seed, used_keys)

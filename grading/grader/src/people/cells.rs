@@ -15,8 +15,9 @@ pub(super) fn clean(cell: &str) -> String {
     let cell: String = cell.nfc().filter(is_visible).collect();
     let cell = cell.split_whitespace().collect::<Vec<_>>().join(" ");
     let quoted = cell.strip_prefix("=\"").and_then(|cell| cell.strip_suffix('"'));
-    let marked = cell.strip_prefix('\'').filter(|rest| rest.starts_with(|ch: char| ch.is_ascii_digit()));
-    quoted.or(marked).map(str::to_owned).unwrap_or(cell)
+    let without_apostrophe =
+        cell.strip_prefix('\'').filter(|rest| rest.starts_with(|ch: char| ch.is_ascii_digit()));
+    quoted.or(without_apostrophe).map(str::to_owned).unwrap_or(cell)
 }
 
 /// Parses an ID or login. Returns an empty string for the placeholders that spreadsheets and platforms use for missing
@@ -46,14 +47,14 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
         return Ok(number);
     }
     let lower = cell.to_ascii_lowercase();
-    if let Some((number, power)) = lower.split_once("e+")
-        && digits(power)
+    if let Some((number, exponent)) = lower.split_once("e+")
+        && digits(exponent)
         && number.split(['.', ',']).all(digits)
     {
         let (integer, rest) = number.split_once(['.', ',']).unwrap_or((number, ""));
         // If the number of digits matches the exponent, no precision was lost.
-        return match power.parse::<usize>() {
-            Ok(power) if power == rest.len() && integer.len() == 1 => Ok(format!("{integer}{rest}")),
+        return match exponent.parse::<usize>() {
+            Ok(exponent) if exponent == rest.len() && integer.len() == 1 => Ok(format!("{integer}{rest}")),
             _ => bail!(
                 "a spreadsheet has rounded the number {cell}. Format the column as text, and enter the number again"
             ),

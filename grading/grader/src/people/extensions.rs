@@ -134,17 +134,20 @@ fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
     const MAX_TITLE_BYTES: usize = 80;
     let (scope, texts) = split_scope(&Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?);
     let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?.concat();
-    let has = |kind| kinds.contains(&kind);
-    let is_budget = scope.is_empty() && has("day") && (has("budget") || (has("late") && has_budget));
+    let has_kind = |kind| kinds.contains(&kind);
+    let is_budget =
+        scope.is_empty() && has_kind("day") && (has_kind("budget") || (has_kind("late") && has_budget));
     let meaning = match () {
         () if scope == "lab" => return None,
-        () if is_budget && !has("extension") && has("extra") => Meaning::ExtraBudget,
-        () if is_budget && !has("extension") => Meaning::Budget,
-        () if has("hour") && (has("extension") || has("extra")) => Meaning::Hours,
-        () if has("extension") && has("day") => Meaning::Days,
-        () if has("date") && !has("late") => Meaning::Date,
+        () if is_budget && !has_kind("extension") && has_kind("extra") => Meaning::ExtraBudget,
+        () if is_budget && !has_kind("extension") => Meaning::Budget,
+        () if has_kind("hour") && (has_kind("extension") || has_kind("extra")) => Meaning::Hours,
+        () if has_kind("extension") && has_kind("day") => Meaning::Days,
+        () if has_kind("date") && !has_kind("late") => Meaning::Date,
         // Without a budget in the rubric, `late days` are days that are not late.
-        () if has("extension") || has("extra") || (has("late") && has("day")) => Meaning::Days,
+        () if has_kind("extension") || has_kind("extra") || (has_kind("late") && has_kind("day")) => {
+            Meaning::Days
+        }
         () => return None,
     };
     Some((scope, meaning))

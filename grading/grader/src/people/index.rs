@@ -9,23 +9,23 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A set of people, identified by their list indexes.
 type People = BTreeSet<usize>;
 /// A map from a normalized word to the people it identifies.
-type ByWord = BTreeMap<String, People>;
+type PeopleByWord = BTreeMap<String, People>;
 
 /// An index of people by all of their identifiers.
 #[derive(Default)]
 pub(crate) struct Index {
     /// By course ID.
-    course_ids: ByWord,
+    course_ids: PeopleByWord,
     /// By numbers, logins and complete email addresses.
-    ids: ByWord,
+    ids: PeopleByWord,
     /// By the local part of the email address (before the `@`).
-    logins: ByWord,
-    names: ByWord,
-    groups: ByWord,
+    logins: PeopleByWord,
+    names: PeopleByWord,
+    groups: PeopleByWord,
     /// By names and groups, as each platform writes them in file names.
-    by_platform: Vec<(Platform, ByWord, ByWord)>,
+    by_platform: Vec<(Platform, PeopleByWord, PeopleByWord)>,
     /// By a simplified form, to find similar names, logins and numbers.
-    similar: ByWord,
+    similar: PeopleByWord,
 }
 
 impl Index {
@@ -152,16 +152,16 @@ impl Index {
     }
 }
 
-fn add(map: &mut ByWord, word: String, index: usize) {
+fn add(map: &mut PeopleByWord, word: String, index: usize) {
     if !word.is_empty() {
         map.entry(word).or_default().insert(index);
     }
 }
 
 /// Indexes people and groups by the names that a platform gives to their files.
-fn index_file_names(platform: Platform, people: &[Person]) -> (Platform, ByWord, ByWord) {
-    let mut names = ByWord::new();
-    let mut groups = ByWord::new();
+fn index_file_names(platform: Platform, people: &[Person]) -> (Platform, PeopleByWord, PeopleByWord) {
+    let mut names = PeopleByWord::new();
+    let mut groups = PeopleByWord::new();
     for (index, person) in people.iter().enumerate() {
         // On these platforms each site chooses the order of first and last names.
         let is_ordered = matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);

@@ -36,15 +36,16 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     let mut by_person: BTreeMap<usize, Vec<(&Submission, bool)>> = BTreeMap::new();
     let submitters = owners(&index, roster, submissions, &mut matches.notes);
     let groups: Vec<String> = roster.people.iter().map(|person| normalize(&person.group)).collect();
-    let doubtful = doubtful_teams(&groups, &submitters, roster, &mut matches.notes);
+    let uncertain_teams = find_uncertain_teams(&groups, &submitters, roster, &mut matches.notes);
     for (submission, submitters) in submissions.iter().zip(submitters) {
         if submitters.is_empty() {
             matches.unmatched.push(submission.id.clone());
         }
         let mut owners = submitters.clone();
         let owner_groups: BTreeSet<&String> = owners.iter().map(|index| &groups[*index]).collect();
-        let is_shared =
-            |group: &String| !group.is_empty() && owner_groups.contains(group) && !doubtful.contains(group);
+        let is_shared = |group: &String| {
+            !group.is_empty() && owner_groups.contains(group) && !uncertain_teams.contains(group)
+        };
         owners.extend((0..groups.len()).filter(|index| is_shared(&groups[*index])));
         for owner in owners {
             by_person.entry(owner).or_default().push((submission, submitters.contains(&owner)));
@@ -107,7 +108,7 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
 
 /// Returns the groups that may not be teams: a platform's placeholder for "no group", or a lab section. Their members
 /// do not share submissions until the instructor has specified which groups are teams.
-fn doubtful_teams(
+fn find_uncertain_teams(
     groups: &[String],
     owners: &[BTreeSet<usize>],
     roster: &ClassList,
@@ -116,7 +117,7 @@ fn doubtful_teams(
     /// The instructor must check groups that are larger than this or have too many separate submissions.
     const MAX_TEAM_MEMBERS: usize = 10;
     const MAX_SEPARATE_SUBMISSIONS: usize = 2;
-    let mut doubtful = BTreeSet::new();
+    let mut uncertain_teams = BTreeSet::new();
     let distinct_groups: BTreeSet<&String> = groups.iter().filter(|group| !group.is_empty()).collect();
     for group in distinct_groups.into_iter().filter(|_| !roster.teams_known) {
         let members: Vec<usize> = (0..groups.len()).filter(|index| groups[*index] == *group).collect();
@@ -132,10 +133,10 @@ fn doubtful_teams(
                  rubric.toml; if not, clear these cells in the class list.",
                 members.len()
             ));
-            doubtful.insert(group.clone());
+            uncertain_teams.insert(group.clone());
         }
     }
-    doubtful
+    uncertain_teams
 }
 
 /// Returns the actual submitters of each submission, excluding their other group members.
@@ -157,7 +158,7 @@ fn owners(
     };
     let names: Vec<String> = submissions.iter().filter_map(full_name).collect();
     let prefix = index.common_prefix(names.iter());
-    let after_prefix = |submission: &Submission| {
+    let match_after_prefix = |submission: &Submission| {
         let login = normalize(&full_name(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
         index.by_id(&login).filter(|people| people.len() == 1).cloned()
     };
@@ -173,7 +174,7 @@ fn owners(
                     || index.find(submission.platform, &name).as_ref() == Ok(&people);
                 if is_known { Ok(people) } else { Err(people) }
             });
-            let people = people.or_else(|candidates| after_prefix(submission).ok_or(candidates));
+            let people = people.or_else(|candidates| match_after_prefix(submission).ok_or(candidates));
             match people {
                 Ok(people) => owners.extend(people),
                 Err(candidates) => {

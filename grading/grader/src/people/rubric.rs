@@ -91,7 +91,7 @@ impl Rubric {
     }
 
     /// Returns a test's point value.
-    pub fn worth(&self, test: &Listed) -> f64 {
+    pub fn points_for(&self, test: &Listed) -> f64 {
         self.points.get(&test.name).copied().unwrap_or(f64::from(test.points))
     }
 }

@@ -135,7 +135,7 @@ fn read_deadlines(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseR
     let mut entries: Vec<_> = table.iter().collect();
     entries.sort_by_key(|(name, _)| names.is_part(name));
     for (name, item) in entries {
-        let parts: Vec<&String> = names.parts.iter().filter(|part| is_in(part, name)).collect();
+        let parts: Vec<&String> = names.parts.iter().filter(|part| matches_part_or_lab(part, name)).collect();
         if parts.is_empty() {
             return Err(unknown_name("part", name, &names.parts, item.span()));
         }
@@ -182,7 +182,7 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
             invalid_value(item, &format!("expected a number of points, for example `{name} = 10`"))
         })?;
         let tests = names.tests(name, item.span())?;
-        if names.parts.iter().any(|part| is_in(part, name)) {
+        if names.parts.iter().any(|part| matches_part_or_lab(part, name)) {
             parts.push((name, points, tests, item.span()));
         } else {
             rubric.points.insert(scenario::current_name(name).to_owned(), points);
@@ -192,7 +192,7 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
     for (part, points, tests, span) in parts {
         let (explicit, others): (Vec<&Listed>, Vec<&Listed>) =
             tests.into_iter().partition(|test| rubric.points.contains_key(&test.name));
-        let assigned: f64 = explicit.iter().map(|test| rubric.worth(test)).sum();
+        let assigned: f64 = explicit.iter().map(|test| rubric.points_for(test)).sum();
         // Shares of a part are hundredths, whose sum is not exact.
         let assigned = (assigned * 100.0).round() / 100.0;
         if assigned > points || (others.is_empty() && assigned < points) {
@@ -227,7 +227,7 @@ impl<'a> Names<'a> {
         let matches: Vec<&Listed> = self
             .tests
             .iter()
-            .filter(|test| is_in(&test.part, name) || test.name == scenario::current_name(name))
+            .filter(|test| matches_part_or_lab(&test.part, name) || test.name == scenario::current_name(name))
             .collect();
         if matches.is_empty() {
             let names = self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
@@ -238,7 +238,7 @@ impl<'a> Names<'a> {
 }
 
 /// Whether a name such as `lab2` or `Lab 2B` stands for this part or for its lab.
-fn is_in(part: &str, name: &str) -> bool {
+fn matches_part_or_lab(part: &str, name: &str) -> bool {
     [part, lab(part)].contains(&fuzzy_key(name).as_str())
 }
 

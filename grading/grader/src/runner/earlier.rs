@@ -78,14 +78,16 @@ impl<'a> Deadlines<'a> {
             && self.due.first().is_some_and(|due| earlier_time <= *due)
             && statuses(earlier) == statuses(newest)
             && !statuses(earlier).contains(&Status::NotGraded);
-        let after_penalty = |points, due: Option<&Timestamp>, time, free_days| {
+        let penalized_points = |points, due: Option<&Timestamp>, time, free_days| {
             let days = due
                 .map_or(0, |due| days_late(&self.rubric.time_zone(), *due, time))
                 .saturating_sub(free_days);
             self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
         };
-        let best_case = after_penalty(max, self.due.last(), time, self.budget);
-        !is_unchanged && points < max && best_case > after_penalty(points, self.due.first(), earlier_time, 0)
+        let best_case = penalized_points(max, self.due.last(), time, self.budget);
+        !is_unchanged
+            && points < max
+            && best_case > penalized_points(points, self.due.first(), earlier_time, 0)
     }
 }
 

@@ -310,7 +310,7 @@ impl Session<'_> {
 
     /// Stores results for every attempt with the same files and, if they are the newest, in the student's file.
     fn save(&self, new: &Student, is_newest: bool) -> Result<(), CliError> {
-        let _saving = self.save_lock.lock().expect("no thread panics while it holds the lock");
+        let _save_guard = self.save_lock.lock().expect("no thread panics while it holds the lock");
         let mut attempts = self.store.attempts(&new.id)?;
         for (part, old) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
             if let Some(result) = new.parts.get(part).filter(|result| result.files == old.files) {

@@ -156,11 +156,11 @@ impl Grader {
             return Ok(tests.iter().map(held_result).inspect(progress).collect());
         }
         let kit = self.kit.for_files(&submission.files)?;
-        let seeded: Vec<(&Test, Seeds)> =
+        let seeded_tests: Vec<(&Test, Seeds)> =
             tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
         let budget = match is_approved {
             true => TimeBudget::unlimited(&self.times),
-            false => TimeBudget::new(&self.times, &seeded, workshop.limits.total_time),
+            false => TimeBudget::new(&self.times, &seeded_tests, workshop.limits.total_time),
         };
         let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), progress };
@@ -174,7 +174,7 @@ impl Grader {
         let all_tests = tests;
         let mut tests = Vec::new();
         for test in all_tests {
-            match first_required(&kit, test, &held_files) {
+            match first_file_problem(&kit, test, &held_files) {
                 Some(reason) => results.record(TestResult::not_passed(test, Status::NotGraded, reason)),
                 None => tests.push(*test),
             }
@@ -220,7 +220,7 @@ impl Grader {
 
         let mut runnable = Vec::new();
         for test in tests {
-            match first_required(kit, test, &compile_errors) {
+            match first_file_problem(kit, test, &compile_errors) {
                 Some(error) => on_result(does_not_compile(test, error)),
                 None => runnable.push(*test),
             }
@@ -300,7 +300,7 @@ fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
 }
 
 /// Returns the problem of the first file that a test needs, if any of them has one.
-fn first_required<'a, T>(kit: &Kit, test: &Test, problems: &'a BTreeMap<String, T>) -> Option<&'a T> {
+fn first_file_problem<'a, T>(kit: &Kit, test: &Test, problems: &'a BTreeMap<String, T>) -> Option<&'a T> {
     let required = kit.required_files(&test.part);
     problems.iter().find(|(path, _)| required.contains(&path.as_str())).map(|(_, problem)| problem)
 }

@@ -198,7 +198,7 @@ impl Workshop {
                 }
                 CompileOutcome::Errors(errors) => errors,
             };
-            let culprits = blame(kit, &files, &errors);
+            let culprits = errors_by_student_file(kit, &files, &errors);
             if culprits.is_empty() {
                 let first = errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
                 return Err(CliError::failed(format!("the starter does not compile:\n{first}")));
@@ -295,7 +295,11 @@ impl Workshop {
 }
 
 /// Returns the students' files that prevent the tree from compiling, each with the error to report.
-fn blame(kit: &Kit, files: &Files, errors: &[(String, CompileError)]) -> BTreeMap<String, CompileError> {
+fn errors_by_student_file(
+    kit: &Kit,
+    files: &Files,
+    errors: &[(String, CompileError)],
+) -> BTreeMap<String, CompileError> {
     let mut culprits = BTreeMap::new();
     for (path, error) in errors.iter().filter(|(path, _)| files.contains_key(path)) {
         culprits.entry(path.clone()).or_insert_with(|| error.clone());

@@ -108,7 +108,7 @@ impl Sandbox {
     /// Returns an error that says what is missing for each level and how to fix it.
     pub fn best() -> anyhow::Result<Sandbox> {
         Sandbox::at(Level::Full).or_else(|full| {
-            Sandbox::at(Level::Contained).map_err(|contained| anyhow!("{full:#}; {contained:#}"))
+            Sandbox::at(Level::Contained).map_err(|contained_error| anyhow!("{full:#}; {contained_error:#}"))
         })
     }
 

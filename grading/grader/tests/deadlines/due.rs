@@ -1,6 +1,6 @@
 //! When work is due: dates, the rubric, and extensions.
 
-use super::{berlin, class_list, rubric, try_rubric};
+use super::{berlin_time, class_list, rubric, try_rubric};
 use crate::intake::random;
 use crate::support::error_message;
 use grader::delivery::bundle::metadata;
@@ -71,8 +71,8 @@ fn the_rubric_accepts_a_lab_in_place_of_a_part() {
          [points]\nlab2 = 50\nlab2a = 30\n",
     );
     assert_eq!(rubric.hidden.len(), 5);
-    assert_eq!(rubric.deadlines["lab2a"], berlin("2026-10-01 12:00"));
-    assert_eq!(rubric.deadlines["lab2b"], berlin("2026-10-08 12:00"));
+    assert_eq!(rubric.deadlines["lab2a"], berlin_time("2026-10-01 12:00"));
+    assert_eq!(rubric.deadlines["lab2b"], berlin_time("2026-10-08 12:00"));
     assert_eq!([rubric.points["lab2a_00"], rubric.points["lab2b_00"]], [6.0, 4.0]);
     assert!(error_message(try_rubric("grace = 15")).contains("`grace = \"15 minutes\"`"));
 }
@@ -97,7 +97,7 @@ fn extensions_are_read_in_days_hours_and_dates() {
             super::PARTS
                 .map(|part| roster.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
         };
-        assert_eq!(due(0), expected.map(|time| berlin(&format!("2026-{time}"))), "{title}");
+        assert_eq!(due(0), expected.map(|time| berlin_time(&format!("2026-{time}"))), "{title}");
         assert_eq!(due(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
         assert!(roster.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{roster:?}");
     }

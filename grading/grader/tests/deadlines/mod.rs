@@ -35,7 +35,7 @@ fn rubric(text: &str) -> Rubric {
 }
 
 /// Parses a time in the course's zone.
-fn berlin(text: &str) -> Timestamp {
+fn berlin_time(text: &str) -> Timestamp {
     let local: jiff::civil::DateTime = text.parse().expect("a time");
     local.in_tz("Europe/Berlin").expect("the zone exists").timestamp()
 }
@@ -55,7 +55,7 @@ struct Commit {
 }
 
 fn commit(time: &str, passed: [usize; 3]) -> Commit {
-    Commit { time: berlin(time), passed }
+    Commit { time: berlin_time(time), passed }
 }
 
 impl Commit {

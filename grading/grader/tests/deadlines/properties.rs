@@ -1,6 +1,6 @@
 //! Seeded properties of the late policy, for random courses and histories.
 
-use super::{Commit, Graded, PARTS, TESTS, berlin, grade, rubric};
+use super::{Commit, Graded, PARTS, TESTS, berlin_time, grade, rubric};
 use crate::delivery::platforms::export_json;
 use crate::grades::text;
 use crate::intake::random;
@@ -26,7 +26,7 @@ fn course(random: &mut impl FnMut(usize) -> usize) -> Rubric {
 }
 
 fn history(random: &mut impl FnMut(usize) -> usize) -> Vec<Commit> {
-    let mut time = berlin("2026-10-20 00:00");
+    let mut time = berlin_time("2026-10-20 00:00");
     let commit = |_| {
         time += SignedDuration::from_mins(1 + random(3_500) as i64);
         Commit { time, passed: [(); 3].map(|()| random(TESTS + 1)) }

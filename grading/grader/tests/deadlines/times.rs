@@ -1,6 +1,6 @@
 //! When work was handed in: lists of times, attempts, and the dry run.
 
-use super::{PARTS, berlin, class_list, rubric};
+use super::{PARTS, berlin_time, class_list, rubric};
 use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, list};
 use crate::support::error_message;
 use grader::commands::dry_run;
@@ -48,7 +48,7 @@ fn reads_times_as_platforms_export_them() {
             .iter()
             .map(|submission| submission.submitted().map(|submitted| (submitted.time, submitted.source)))
             .collect();
-        assert_eq!(times, [Some((berlin("2026-10-03 14:30"), TimeSource::List)), None], "{text}");
+        assert_eq!(times, [Some((berlin_time("2026-10-03 14:30"), TimeSource::List)), None], "{text}");
     }
     for (text, cause) in [
         ("id,points\nana,3\n", "no column with the times"),
@@ -80,7 +80,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
     let rubric = rubric("[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n");
     let folder = Fixture::with_files(&MOODLE);
     let mut contents = folder.find();
-    contents.submissions[0].set_time(berlin("2026-10-04 12:00"), TimeSource::List);
+    contents.submissions[0].set_time(berlin_time("2026-10-04 12:00"), TimeSource::List);
     let class = class_list("id,name,lab2 extension\n1,Ana Frost,1\n2,Zoë Quell,\n", &rubric)
         .expect("the list is valid");
     let matches = people::link(Some(&class), &contents.submissions);

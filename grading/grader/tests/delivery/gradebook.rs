@@ -23,7 +23,7 @@ Alice;One;;Alice@example.edu;-;-;1\r
 Bob;Two;;bob@example.edu;3,50;40,00;1\r
 ";
 
-fn filled(file: &[u8], platform: Platform, requested: &[&str]) -> Result<(Vec<u8>, String), CliError> {
+fn fill_bytes(file: &[u8], platform: Platform, requested: &[&str]) -> Result<(Vec<u8>, String), CliError> {
     let requested: Vec<String> = requested.iter().map(|text| (*text).to_owned()).collect();
     let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &requested, false)?;
     Ok((bytes, notes.join("\n")))
@@ -81,8 +81,8 @@ fn an_ambiguous_name_gets_no_points() {
         fill_text(file, platform, &Gradebook { rows, ..Gradebook::default() }, false)
     };
     let moodle = "First name,Last name,Email address,Lab 2 (Real)\nAna,Sample,ana2@uni.example,-\n";
-    let both = vec![ana("ana1", "ana1@uni.example", passed), ana("ana2", "ana2@uni.example", failed)];
-    let (text, notes) = filled(both, moodle, Platform::Moodle);
+    let namesakes = vec![ana("ana1", "ana1@uni.example", passed), ana("ana2", "ana2@uni.example", failed)];
+    let (text, notes) = filled(namesakes, moodle, Platform::Moodle);
     assert!(
         text.ends_with("ana2@uni.example,0\n") && notes.contains("not in the gradebook: ana1."),
         "{text}{notes}"
@@ -106,17 +106,18 @@ fn gradebook_encodings_are_preserved() {
     let table =
         |name: &str, points: &str| format!("\u{feff}Student;ID;Section;Lab 2\r\n{name};1;A;{points}\r\n");
     let utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-    let (bytes, _) = filled(&utf16(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
+    let (bytes, _) = fill_bytes(&utf16(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
     assert_eq!(bytes, utf16(table("Álice", "2.5")));
     let latin1 = |text: String| text.chars().skip(1).map(|ch| ch as u8).collect::<Vec<u8>>();
-    let (bytes, _) = filled(&latin1(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
+    let (bytes, _) =
+        fill_bytes(&latin1(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
     assert_eq!(bytes, latin1(table("Álice", "2.5")));
 }
 
 #[test]
 fn excused_students_stay_excused() {
     let file = CANVAS.replace("bob,A,4,1,", "bob,A,4,EX,");
-    let (bytes, notes) = filled(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
+    let (bytes, notes) = fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
     assert!(String::from_utf8_lossy(&bytes).contains("bob,A,4,EX,"));
     assert!(notes.contains("Excused or not assigned; these cells are unchanged: Two, Bob."), "{notes}");
 }
@@ -124,11 +125,11 @@ fn excused_students_stay_excused() {
 #[test]
 fn the_instructor_can_select_columns() {
     let (bytes, _) =
-        filled(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"]).expect("the column is there");
+        fill_bytes(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"]).expect("the column is there");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
     let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
     let error = |file: &str, requested: &[&str]| {
-        filled(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").message
+        fill_bytes(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").message
     };
     assert_eq!(
         error(&ambiguous, &[]),
@@ -145,21 +146,22 @@ fn the_instructor_can_select_columns() {
 #[test]
 fn reports_different_maximum_points() {
     let file = CANVAS.replace("7.50", "100");
-    let (_, notes) = filled(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
+    let (_, notes) = fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
     assert!(notes.contains("This column is worth 100 points in Canvas, but lab2 is worth 7.5"), "{notes}");
 }
 
 #[test]
 fn reports_columns_that_canvas_ignores() {
     let file = CANVAS.replace("Lab 2: Raft (12)", "Lab 2 Final Score (12)");
-    let error = filled(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").message;
+    let error =
+        fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").message;
     assert!(
         error.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
             && error.contains("Rename the assignment"),
         "{error}"
     );
     let file = CANVAS.replace("Quiz (7)", "Override Status quiz (7)");
-    let (_, notes) = filled(file.as_bytes(), Platform::Canvas, &[]).expect("Lab 2 is there");
+    let (_, notes) = fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("Lab 2 is there");
     assert!(
         notes.contains("because its name contains `Override Status`") && !notes.contains("Current"),
         "{notes}"
@@ -204,8 +206,8 @@ fn names_cannot_control_the_terminal() {
 fn nothing_is_zero_applies_to_each_lab() {
     let lab2 = row("alice", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
     let lab3 = row("bob", "", "", &[("lab3a", "lab3a_01", 4.0, Status::Passed)]);
-    let held = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
-    let gradebook = Gradebook { rows: vec![lab2, lab3, held], ..Gradebook::default() };
+    let held_row = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
+    let gradebook = Gradebook { rows: vec![lab2, lab3, held_row], ..Gradebook::default() };
     let file =
         "Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
     for (missing_is_zero, expected) in

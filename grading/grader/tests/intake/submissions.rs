@@ -76,17 +76,18 @@ fn the_copy_in_the_most_complete_tree_counts() {
 #[test]
 fn a_complete_copy_produces_one_note() {
     let student_files = list();
-    let mut both = Vec::new();
+    let mut both_copies = Vec::new();
     for file in student_files.files() {
-        both.extend([(format!("lab/{file}"), CODE), (format!("lab copy/{file}"), &b"// Old.\n"[..])]);
+        both_copies.extend([(format!("lab/{file}"), CODE), (format!("lab copy/{file}"), &b"// Old.\n"[..])]);
     }
-    let both: Vec<(&str, &[u8])> = both.iter().map(|(path, bytes)| (path.as_str(), *bytes)).collect();
-    let extracted = extract_folder(&both);
+    let both_copies: Vec<(&str, &[u8])> =
+        both_copies.iter().map(|(path, bytes)| (path.as_str(), *bytes)).collect();
+    let extracted = extract_folder(&both_copies);
     assert!(extracted.files.values().all(|bytes| bytes == CODE));
     let [note] = &extracted.notes[..] else { panic!("expected one note: {extracted:?}") };
     let prefix = format!(
         "The submission contains several versions of {} files. For example, `lab/kvclient",
-        both.len() / 2
+        both_copies.len() / 2
     );
     assert!(note.starts_with(&prefix), "{note}");
 }
@@ -101,8 +102,8 @@ fn documents_are_not_read_as_archives() {
 #[test]
 fn ambiguous_single_files_are_identified_by_their_region_markers() {
     let snapshot = "raft/src/core/snapshot.rs";
-    let marked = extract_folder(&[("snapshot.rs", b"    // region lab2d: keep it\n")]);
-    assert_eq!(files(&marked), [snapshot]);
+    let with_marker = extract_folder(&[("snapshot.rs", b"    // region lab2d: keep it\n")]);
+    assert_eq!(files(&with_marker), [snapshot]);
     let unknown = extract_folder(&[("snapshot.rs", b"fn f() {}\n"), ("election.rs", CODE)]);
     assert_eq!(files(&unknown), [ELECTION]);
     assert_note(
@@ -118,8 +119,8 @@ fn text_is_normalized_to_utf8_and_lf_without_changing_the_code() {
     let plain = "// é\nlet a = \"x\ny\";\n";
     let utf16: Vec<u8> =
         "\u{feff}".chars().chain(code.chars()).flat_map(|ch| (ch as u16).to_le_bytes()).collect();
-    let marked = format!("\u{feff}{code}");
-    for bytes in [code.as_bytes(), marked.as_bytes(), &utf16, plain.as_bytes()] {
+    let with_marker = format!("\u{feff}{code}");
+    for bytes in [code.as_bytes(), with_marker.as_bytes(), &utf16, plain.as_bytes()] {
         let extracted = extract_folder(&[("election.rs", bytes)]);
         assert_eq!(String::from_utf8_lossy(&extracted.files[ELECTION]), plain);
         assert!(extracted.notes.is_empty());
@@ -132,7 +133,7 @@ fn text_is_normalized_to_utf8_and_lf_without_changing_the_code() {
 #[test]
 fn reads_nested_archives_and_skips_metadata() {
     let inner = zip(&[("raft-lab/raft/src/core/election.rs", CODE)]);
-    let outer = zip(&[
+    let outer_zip = zip(&[
         ("hand in/lab2.zip", &inner),
         ("__MACOSX/raft-lab/raft/src/core/._election.rs", b"\0\x05\x16\x07"),
         ("__MACOSX/election.rs", b"\0\x05\x16\x07"),
@@ -140,12 +141,12 @@ fn reads_nested_archives_and_skips_metadata() {
         ("target/debug/build/x/election.rs", b"generated"),
         ("report.pdf", b"%PDF"),
     ]);
-    let extracted = extract_file("alice.zip", &outer);
+    let extracted = extract_file("alice.zip", &outer_zip);
     assert_eq!(extracted.files[ELECTION], CODE);
     assert!(extracted.notes.is_empty(), "{extracted:?}");
     // One nested archive is common. Deeper ones are ignored.
-    let deeper = extract_file("alice.zip", &zip(&[("a.zip", &outer)]));
-    assert!(deeper.files.is_empty() && deeper.review_reason.is_some());
+    let deeply_nested = extract_file("alice.zip", &zip(&[("a.zip", &outer_zip)]));
+    assert!(deeply_nested.files.is_empty() && deeply_nested.review_reason.is_some());
     // The format is recognized by content, not by name.
     assert_eq!(files(&extract_file("alice.rar", &inner)), [ELECTION]);
     assert_eq!(files(&extract_folder(&[("lab.tar.gz", &inner)])), [ELECTION]);

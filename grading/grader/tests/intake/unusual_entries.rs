@@ -93,8 +93,8 @@ fn names_with_invalid_or_control_characters_are_escaped() {
 
 #[test]
 fn duplicate_entries_resolve_to_the_last_or_exact_match() {
-    let twice = tar(&[(ELECTION, b"old"), (ELECTION, b"new")]);
-    assert_eq!(extract_file("a.tar", &twice).files[ELECTION], b"new");
+    let duplicate_entries = tar(&[(ELECTION, b"old"), (ELECTION, b"new")]);
+    assert_eq!(extract_file("a.tar", &duplicate_entries).files[ELECTION], b"new");
     let mixed_case = zip(&[
         ("raft/src/core/Election.rs", b"old"),
         (ELECTION, b"new"),
@@ -117,7 +117,7 @@ fn damaged_and_unsupported_files_are_held_for_review() {
     // Sets the first bit of the flags in both headers.
     let entry = encrypted
         .windows(4)
-        .position(|four| four == b"PK\x01\x02")
+        .position(|window| window == b"PK\x01\x02")
         .expect("the archive has a central directory");
     (encrypted[6], encrypted[entry + 8]) = (1, 1);
     for (bytes, words) in [
@@ -167,7 +167,7 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
     let archive = zip(&[(ELECTION, CODE)]);
     let directory_offset = archive
         .windows(4)
-        .position(|four| four == b"PK\x01\x02")
+        .position(|window| window == b"PK\x01\x02")
         .expect("the archive has a central directory");
     // The file is large enough to hold this many entries, so the zip crate would reserve memory for them. It is sparse,
     // so only the tail uses disk space.
@@ -217,11 +217,11 @@ fn damaged_archives_never_cause_a_panic() {
 #[cfg(unix)]
 #[test]
 fn links_and_pipes_in_folders_are_ignored() {
-    let outside = Fixture::with_files(&[("read.rs", b"another student's")]);
+    let outside_fixture = Fixture::with_files(&[("read.rs", b"another student's")]);
     let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
     let core = fixture.path().join("raft/src/core");
-    std::os::unix::fs::symlink(outside.path().join("read.rs"), core.join("read.rs")).expect("a link");
-    std::os::unix::fs::symlink(outside.path(), fixture.path().join("core")).expect("a link");
+    std::os::unix::fs::symlink(outside_fixture.path().join("read.rs"), core.join("read.rs")).expect("a link");
+    std::os::unix::fs::symlink(outside_fixture.path(), fixture.path().join("core")).expect("a link");
     let pipe = std::process::Command::new("mkfifo")
         .arg(core.join("snapshot.rs"))
         .status()
@@ -236,8 +236,8 @@ fn links_and_pipes_in_folders_are_ignored() {
 #[test]
 fn sparse_files_are_not_read() {
     let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
-    let huge = std::fs::File::create(fixture.path().join("raft/src/core/read.rs")).expect("a file");
-    huge.set_len(1 << 40).expect("the file system supports sparse files");
+    let huge_file = std::fs::File::create(fixture.path().join("raft/src/core/read.rs")).expect("a file");
+    huge_file.set_len(1 << 40).expect("the file system supports sparse files");
     assert_extracted_with_note(
         &extract(&Submission::from_path(fixture.path()), &list()),
         "larger than 1 MiB",
@@ -246,6 +246,6 @@ fn sparse_files_are_not_read() {
 
 #[test]
 fn deeply_nested_folders_are_ignored() {
-    let deep = format!("{}election.rs", "a/".repeat(60));
-    assert_note(&extract_folder(&[(&deep, CODE)]).notes, "Folders more than 40 levels deep");
+    let deep_path = format!("{}election.rs", "a/".repeat(60));
+    assert_note(&extract_folder(&[(&deep_path, CODE)]).notes, "Folders more than 40 levels deep");
 }

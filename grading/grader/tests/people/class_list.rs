@@ -130,13 +130,13 @@ fn the_rubric_selects_the_team_among_several_groups() {
     let folder = temp_dir();
     let path = folder.path().join("class.csv");
     write_file(&path, MOODLE);
-    let unclear = ClassList::load(&path, &Rubric::default()).expect("a list");
-    assert_eq!(groups(&unclear), ["", "", ""]);
+    let ambiguous_list = ClassList::load(&path, &Rubric::default()).expect("a list");
+    assert_eq!(groups(&ambiguous_list), ["", "", ""]);
     assert!(
-        unclear.notes[0]
+        ambiguous_list.notes[0]
             .contains("1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in several")
-            && unclear.notes[0].contains("`teams = \"Team\"`"),
-        "{unclear:?}"
+            && ambiguous_list.notes[0].contains("`teams = \"Team\"`"),
+        "{ambiguous_list:?}"
     );
     let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
     let roster = ClassList::load(&path, &with_teams("team")).expect("a list");

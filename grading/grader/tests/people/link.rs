@@ -69,13 +69,13 @@ fn the_last_of_several_submissions_counts() {
         matches.notes[0],
         "bob and alice belong to the same student or group: alice was submitted last, so it counts."
     );
-    let unclear = match_class(&["alice/x.rs", "bob/x.rs"]);
+    let ambiguous_match = match_class(&["alice/x.rs", "bob/x.rs"]);
     assert_eq!(
-        assigned_submissions(&unclear),
+        assigned_submissions(&ambiguous_match),
         ["alice", "bob", "-"],
         "ambiguous submissions must not be assigned"
     );
-    assert_note(&unclear, "it is unclear which was submitted last");
+    assert_note(&ambiguous_match, "it is unclear which was submitted last");
 }
 
 /// Students choose their GitHub logins and their names in Moodle.
@@ -118,9 +118,9 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
         (Some("rossigiulia"), Some("pranksterjoe"))
     );
     // Joe uses Giulia's name, and the class list does not contain Moodle IDs.
-    let both =
+    let file_names =
         ["Giulia Rossi_2001_assignsubmission_file_x.rs", "Giulia Rossi_2002_assignsubmission_file_x.rs"];
-    let (id, matches) = match_giulia(&both);
+    let (id, matches) = match_giulia(&file_names);
     assert_eq!(id, None);
     assert_note(
         &matches,
@@ -128,7 +128,7 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
          with the same name",
     );
     let roster = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
-    let matches = link(Some(&roster), &submissions(&both));
+    let matches = link(Some(&roster), &submissions(&file_names));
     assert_eq!(assigned_submissions(&matches), ["giulia-rossi-2001"]);
 }
 
@@ -265,7 +265,7 @@ fn a_single_prefix_before_a_login_is_ambiguous() {
         assigned_submissions(&match_class(&["lab2-alice/x.rs", "lab2-carol/x.rs"])),
         ["lab2-alice", "lab2-alice", "lab2-carol"]
     );
-    let single = match_class(&["joe-alice/x.rs", "bob/x.rs"]);
-    assert_eq!(assigned_submissions(&single), ["bob", "bob", "-"]);
-    assert_note(&single, "joe-alice may belong to alice");
+    let single_match = match_class(&["joe-alice/x.rs", "bob/x.rs"]);
+    assert_eq!(assigned_submissions(&single_match), ["bob", "bob", "-"]);
+    assert_note(&single_match, "joe-alice may belong to alice");
 }

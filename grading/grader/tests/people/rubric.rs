@@ -34,8 +34,8 @@ fn the_documented_example_is_valid() {
     assert_eq!(rubric.hidden.iter().collect::<Vec<_>>(), ["lab2a_01_first", "lab2b_05_figure8"]);
     assert_eq!(rubric.deadlines.len(), 2);
     // The remaining 35 points are distributed in the ratio 10 to 20.
-    let worth: Vec<f64> = tests().iter().map(|test| rubric.worth(test)).collect();
-    assert_eq!(worth, [10.0, 11.67, 23.33, 5.0]);
+    let test_points: Vec<f64> = tests().iter().map(|test| rubric.points_for(test)).collect();
+    assert_eq!(test_points, [10.0, 11.67, 23.33, 5.0]);
     let saved = serde_json::to_string(&rubric).expect("the rubric is serializable");
     assert_eq!(serde_json::from_str::<Rubric>(&saved).expect("the data is readable"), rubric);
 }

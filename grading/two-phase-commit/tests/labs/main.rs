@@ -17,7 +17,7 @@ fn main() -> ExitCode {
             .only_after(event("Voted").with("yes", true), "Vote stored"),
         Rule::named("unanimity", "The coordinator commits only if both participants have voted yes.")
             .per(&["txn"])
-            .check(unanimity),
+            .check(check_unanimity),
         Rule::named(
             "durable-decision",
             "A participant commits only after the coordinator has stored that decision.",
@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     protocol_sim::main(two_phase_commit::start, rules, tests)
 }
 
-fn unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
+fn check_unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
     let mut commits = 0;
     for decision in trace.named("Decision stored") {
         let txn: u64 = decision.get("txn")?;

@@ -111,7 +111,7 @@ impl TestDisk {
     /// Returns a copy of every block, whose files cannot be told from the originals.
     pub(crate) fn image(&self, seed: u64) -> TestDisk {
         let image = self.copy(seed);
-        image.state().born = self.state().born;
+        image.state().birth_time = self.state().birth_time;
         image
     }
 

@@ -3,7 +3,8 @@
 use super::message::Topic;
 use super::step::{Line, LinkSet, Script, Step};
 use super::words::{
-    entry_at, expected, granted, link_set, members, number, saved, scripted_request, selector, timer,
+    entry_at, link_set, members, number, parse_expected, parse_granted, parse_saved, scripted_request,
+    selector, timer,
 };
 use labrpc::decode;
 use raft::core::{Input, Server};
@@ -107,7 +108,7 @@ impl Script {
                 self.skip_impossible = name == "safe";
                 self.mode = if self.skip_impossible { None } else { Some(name.parse().ok()?) };
             }
-            "disk" => drop(self.disks.insert(rest.first()?.parse().ok()?, saved(&rest[1..])?)),
+            "disk" => drop(self.disks.insert(rest.first()?.parse().ok()?, parse_saved(&rest[1..])?)),
             "replicate" => self.replicate = true,
             "durable" => self.durable = true,
             "invariants" => self.invariants = true,
@@ -153,15 +154,15 @@ fn usage_hint(line: &str) -> String {
 fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
     let reason = reason.to_owned();
     let server = |index: usize| rest.get(index)?.parse::<Server>().ok();
-    let without_all = rest.split_last().filter(|(last, _)| **last == "all").map(|(_, link)| link);
+    let link_words = rest.split_last().filter(|(last, _)| **last == "all").map(|(_, link)| link);
     Some(match verb {
         "timeout" if rest.first()?.contains("->") => Step::TimeOut(selector(rest)?),
         "timeout" => Step::Timeout(server(0)?, timer(rest.get(1).unwrap_or(&"election"))?),
-        "deliver" => match without_all {
+        "deliver" => match link_words {
             Some(link) => Step::DeliverAll(selector(link)?),
             None => Step::Deliver(selector(rest)?),
         },
-        "drop" => match without_all {
+        "drop" => match link_words {
             Some(link) => Step::DropAll(selector(link)?),
             None => Step::Drop(selector(rest)?),
         },
@@ -178,7 +179,7 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
         "exchange" => {
             let until = match rest.get(2) {
                 None => None,
-                Some(&"until") => Some((server(3)?, expected(rest.get(4..)?)?)),
+                Some(&"until") => Some((server(3)?, parse_expected(rest.get(4..)?)?)),
                 Some(_) => return None,
             };
             Step::Exchange { between: (server(0)?, server(1)?), until, reason }
@@ -193,7 +194,7 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
         "ask" => Step::Ask(scripted_request(rest)?),
         "answer" => {
             let link = selector(rest.get(..2)?)?;
-            let granted = rest.get(2).and_then(|word| granted(word));
+            let granted = rest.get(2).and_then(|word| parse_granted(word));
             let vote = matches!(link.topic, Some(Topic::Vote | Topic::PreVote));
             if vote && granted.is_none() {
                 return None;
@@ -226,9 +227,11 @@ fn parse_expectation(words: &[&str], reason: String) -> Option<Step> {
         }
         _ if first.contains("->") => {
             let link = selector(&words[..1])?;
-            let granted = granted(words.get(1)?)?;
+            let granted = parse_granted(words.get(1)?)?;
             Step::ExpectAnswer { link, granted, term: number(words, "term")?, reason }
         }
-        _ => Step::ExpectServer { server: first.parse().ok()?, expected: expected(&words[1..])?, reason },
+        _ => {
+            Step::ExpectServer { server: first.parse().ok()?, expected: parse_expected(&words[1..])?, reason }
+        }
     })
 }

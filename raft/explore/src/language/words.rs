@@ -108,7 +108,7 @@ fn terms(text: &str) -> Option<Vec<Term>> {
     text.split(',').filter(|term| !term.is_empty()).map(|term| term.parse().ok()).collect()
 }
 
-pub fn granted(word: &str) -> Option<bool> {
+pub fn parse_granted(word: &str) -> Option<bool> {
     match word {
         "granted" | "accepted" => Some(true),
         "refused" => Some(false),
@@ -131,7 +131,7 @@ fn server_or_none(word: &str) -> Option<Option<Server>> {
 }
 
 /// Parses the contents of a disk.
-pub fn saved(words: &[&str]) -> Option<Saved> {
+pub fn parse_saved(words: &[&str]) -> Option<Saved> {
     let terms = terms(value(words, "log").unwrap_or(""))?;
     let entries = terms.into_iter().zip(1..).map(|(term, index)| entry(term, index)).collect();
     let vote = value(words, "vote").map_or(Some(None), server_or_none)?;
@@ -148,7 +148,7 @@ pub fn saved(words: &[&str]) -> Option<Saved> {
     Some(Saved { hard: Hard { term, vote }, snap, log })
 }
 
-pub fn expected(words: &[&str]) -> Option<Expected> {
+pub fn parse_expected(words: &[&str]) -> Option<Expected> {
     let mut expected = Expected::default();
     for word in words {
         let (key, value) = word.split_once('=')?;

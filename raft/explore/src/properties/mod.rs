@@ -97,7 +97,7 @@ impl PropertyViolation {
     }
 }
 
-fn violated(property: &'static str, source: &'static str, message: String) -> Result<(), PropertyViolation> {
+fn violation(property: &'static str, source: &'static str, message: String) -> Result<(), PropertyViolation> {
     Err(PropertyViolation { property, source, message })
 }
 
@@ -115,7 +115,7 @@ pub struct Change<'a> {
 }
 
 impl Change<'_> {
-    fn now(&self) -> &View {
+    fn current_view(&self) -> &View {
         self.views[self.changed]
     }
 
@@ -133,7 +133,7 @@ impl Change<'_> {
     /// Returns an error for the first property that is violated.
     pub fn check(&self, history: &mut History) -> Result<(), PropertyViolation> {
         let before = self.before;
-        let now = self.now();
+        let now = self.current_view();
         if let Some(term) = now.leader_term().filter(|_| before.leader_term() != now.leader_term()) {
             self.check_election(term, history)?;
         }
@@ -152,7 +152,7 @@ impl Change<'_> {
     /// Returns whether the change affects any property.
     pub fn is_relevant(&self) -> bool {
         let before = self.before;
-        let now = self.now();
+        let now = self.current_view();
         before.log != now.log
             || before.durable != now.durable
             || before.state.commit_index != now.state.commit_index
@@ -164,7 +164,7 @@ impl Change<'_> {
         let me = self.me();
         match history.leaders.iter().find(|(leader_term, _)| *leader_term == term) {
             Some((_, other)) if *other != me => {
-                return violated(
+                return violation(
                     "Election Safety",
                     "Figure 3, §5.2",
                     format!("{other} and {me} were both elected in term {term}"),
@@ -177,8 +177,8 @@ impl Change<'_> {
             }
         }
         for (index, entry, commit_term) in history.committed() {
-            if commit_term < term && !self.now().log.has(index, entry) {
-                return violated(
+            if commit_term < term && !self.current_view().log.has_entry(index, entry) {
+                return violation(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
@@ -194,24 +194,24 @@ impl Change<'_> {
 
     /// Checks Log Matching: if two logs contain an entry with the same index and term, they are identical up to it.
     fn check_log_matching(&self) -> Result<(), PropertyViolation> {
-        let log = &self.now().log;
+        let log = &self.current_view().log;
         for (other, view) in self.all() {
             let other_log = &view.log;
-            let Some(same) =
+            let Some(last_common_index) =
                 (1..=log.last().min(other_log.last())).rev().find(|index| same_term(log, other_log, *index))
             else {
                 continue;
             };
-            let differ = |index: &Index| match (log.at(*index), other_log.at(*index)) {
+            let entries_differ = |index: &Index| match (log.entry_at(*index), other_log.entry_at(*index)) {
                 (Some(first), Some(second)) => first != second,
                 _ => false,
             };
-            if let Some(index) = (1..=same).find(differ) {
-                return violated(
+            if let Some(index) = (1..=last_common_index).find(entries_differ) {
+                return violation(
                     "Log Matching",
                     "Figure 3, §5.3",
                     format!(
-                        "the logs of {} and {other} have the same term at entry {same}, but differ at entry \
+                        "the logs of {} and {other} have the same term at entry {last_common_index}, but differ at entry \
                          {index}",
                         self.me()
                     ),
@@ -224,10 +224,10 @@ impl Change<'_> {
     /// Checks State Machine Safety for a server whose commit index has increased.
     fn check_commit(&self, history: &mut History) -> Result<(), PropertyViolation> {
         let me = self.me();
-        let now = self.now();
+        let now = self.current_view();
         let commit = now.state.commit_index;
         if commit > now.log.last() {
-            return violated(
+            return violation(
                 "State Machine Safety",
                 "Figure 3, §5.4.3",
                 format!("{me} has commit index {commit}, but its log ends at index {}", now.log.last()),
@@ -238,9 +238,9 @@ impl Change<'_> {
             if history.committed.len() == offset {
                 history.committed.push(None);
             }
-            match (history.committed[offset], now.log.at(index)) {
+            match (history.committed[offset], now.log.entry_at(index)) {
                 (Some((entry, _)), Some(own_entry)) if entry != own_entry => {
-                    return violated(
+                    return violation(
                         "State Machine Safety",
                         "Figure 3, §5.4.3",
                         format!(
@@ -264,14 +264,14 @@ impl Change<'_> {
     fn check_current_leaders(&self, history: &History) -> Result<(), PropertyViolation> {
         for (leader, view) in self.all() {
             let is_missing = |(index, entry, commit_term): (Index, EntryKey, Term)| {
-                (view.leader_term() > Some(commit_term) && !view.log.has(index, entry)).then_some((
+                (view.leader_term() > Some(commit_term) && !view.log.has_entry(index, entry)).then_some((
                     index,
                     entry.0,
                     commit_term,
                 ))
             };
             if let Some((index, entry_term, commit_term)) = history.committed().find_map(is_missing) {
-                return violated(
+                return violation(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
@@ -289,13 +289,13 @@ impl Change<'_> {
     /// Checks that committed entries are durable on a quorum.
     fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, _) in history.committed() {
-            let holder_of =
-                |(server, view): (Server, &View)| view.durable.has(index, entry).then_some(server);
-            let holders: BTreeSet<Server> = self.all().filter_map(holder_of).collect();
-            if !self.now().electorate.is_quorum(&holders) {
+            let server_with_entry =
+                |(server, view): (Server, &View)| view.durable.has_entry(index, entry).then_some(server);
+            let holders: BTreeSet<Server> = self.all().filter_map(server_with_entry).collect();
+            if !self.current_view().electorate.is_quorum(&holders) {
                 let names: Vec<String> = holders.iter().map(Server::to_string).collect();
                 let names = if names.is_empty() { "no server".to_owned() } else { names.join(" and ") };
-                return violated(
+                return violation(
                     "durable majority",
                     "§5.3, §5.4",
                     format!(
@@ -313,14 +313,14 @@ impl Change<'_> {
     /// up-to-date logs (§5.4.1). A leader that commits an old entry by counting replicas violates this (Figure 8).
     fn check_electable_servers(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, commit_term) in history.committed() {
-            for (server, view) in self.all().filter(|(_, view)| !view.log.has(index, entry)) {
+            for (server, view) in self.all().filter(|(_, view)| !view.log.has_entry(index, entry)) {
                 let would_vote =
                     |(voter, other): (Server, &View)| (view.log.end() >= other.log.end()).then_some(voter);
                 let electorate = &view.electorate;
                 if electorate.is_voter(server)
                     && electorate.is_quorum(&self.all().filter_map(would_vote).collect())
                 {
-                    return violated(
+                    return violation(
                         "Leader Completeness",
                         "§5.4.1, Figure 8",
                         format!(
@@ -338,7 +338,7 @@ impl Change<'_> {
 }
 
 fn same_term(first: &LogView, second: &LogView, index: Index) -> bool {
-    matches!((first.at(index), second.at(index)), (Some((first, _)), Some((second, _))) if first == second)
+    matches!((first.entry_at(index), second.entry_at(index)), (Some((first, _)), Some((second, _))) if first == second)
 }
 
 /// Checks the properties while a script plays.

@@ -55,16 +55,16 @@ impl LogView {
     }
 
     /// Returns the entry at `index`, or `None` if the snapshot covers it or the log is shorter.
-    pub(super) fn at(&self, index: Index) -> Option<EntryKey> {
+    pub(super) fn entry_at(&self, index: Index) -> Option<EntryKey> {
         let offset = index.checked_sub(self.base.0 + 1)?;
         self.entries.get(usize::try_from(offset).ok()?).copied()
     }
 
     /// Returns whether the log contains the entry. Entries that the snapshot covers count as present.
-    pub(super) fn has(&self, index: Index, entry: EntryKey) -> bool {
+    pub(super) fn has_entry(&self, index: Index, entry: EntryKey) -> bool {
         index < self.base.0
             || (index == self.base.0 && self.base.1 == entry.0)
-            || self.at(index) == Some(entry)
+            || self.entry_at(index) == Some(entry)
     }
 }
 

@@ -12,7 +12,7 @@ use std::rc::Rc;
 struct Request {
     voters: Vec<Server>,
     /// The number of configurations that had been committed before it.
-    since: usize,
+    committed_before: usize,
     /// Set if the answer says that the membership is unchanged.
     refusal: Option<(Server, ChangeError)>,
     task: Option<Task>,
@@ -76,7 +76,7 @@ impl Administrators {
         let voters = members.voters().iter().copied().collect();
         let since = self.configurations.borrow().committed.len();
         let mut requests = self.requests.borrow_mut();
-        requests.push(Request { voters, since, refusal: None, task: None });
+        requests.push(Request { voters, committed_before: since, refusal: None, task: None });
         requests.len() - 1
     }
 
@@ -100,7 +100,7 @@ impl Administrators {
     /// Checks that a change that is reported as done is committed, and shuts down the servers that it has removed.
     fn complete(&self, server: Server, number: usize, members: &Membership) -> ScenarioResult {
         let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
-        let Request { voters, since, .. } = &requests[number];
+        let Request { voters, committed_before: since, .. } = &requests[number];
         let committed = &configurations.committed[since - 1..];
         if !committed.iter().any(|committed| !committed.is_joint && committed.voters == *voters) {
             let latest = configurations.latest();
@@ -176,10 +176,12 @@ impl Administrators {
             cluster.await_completion().await?;
         }
         let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
-        let simple = configurations.committed.iter().enumerate().filter(|(_, committed)| !committed.is_joint);
-        for ((_, old), (position, new)) in simple.clone().zip(simple.skip(1)) {
-            let mut matching =
-                requests.iter().filter(|request| request.voters == new.voters && request.since <= position);
+        let simple_configurations =
+            configurations.committed.iter().enumerate().filter(|(_, committed)| !committed.is_joint);
+        for ((_, old), (position, new)) in simple_configurations.clone().zip(simple_configurations.skip(1)) {
+            let mut matching = requests
+                .iter()
+                .filter(|request| request.voters == new.voters && request.committed_before <= position);
             if let Some(Request { refusal: Some((server, error)), .. }) = matching.clone().next_back()
                 && old.voters != new.voters
                 && matching.all(|request| request.refusal.is_some())
@@ -219,7 +221,7 @@ impl Administrators {
         // Any answer will do. Without one, the administrator would wait forever, and so would all others.
         if voters.contains(&victim) {
             self.adversary.disable(&[victim]);
-            cluster.transfer_at(leader, victim).await.map(drop)?;
+            cluster.request_transfer(leader, victim).await.map(drop)?;
         } else {
             voters.push(victim);
             let members = Membership::of(voters);
@@ -241,7 +243,7 @@ impl Administrators {
         let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
         cluster.propose_all(leader, "before the transfer ", 5).await;
         let result = match to {
-            Some(to) => cluster.transfer_at(leader, to).await?,
+            Some(to) => cluster.request_transfer(leader, to).await?,
             None => cluster.transfer_to_any(leader).await?,
         };
         let (successor, _) = cluster.await_leader(&self.members(), 5_000).await?;

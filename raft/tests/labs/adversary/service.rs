@@ -27,12 +27,12 @@ impl Game {
     }
 
     /// Waits until the last faults can have no further effect. Returns the leader.
-    async fn rest(&self) -> Result<(Server, Term), Expectation> {
+    async fn await_stable_leader(&self) -> Result<(Server, Term), Expectation> {
         for _ in 0..3 {
-            let agreed = self.cluster.await_leader(&self.members(), MAX_ELECTION_MS).await?;
+            let agreed_leader = self.cluster.await_leader(&self.members(), MAX_ELECTION_MS).await?;
             self.adversary.wait_ms(MAX_LATE_MS + 50).await;
             self.recover().await?;
-            if self.cluster.agreed_leader(&self.members()) == Some(agreed) {
+            if self.cluster.agreed_leader(&self.members()) == Some(agreed_leader) {
                 break;
             }
         }
@@ -40,17 +40,17 @@ impl Game {
     }
 
     pub(super) async fn check_service(&self) -> ScenarioResult {
-        let agreed = self.rest().await?;
-        self.check_idle(agreed.0).await?;
+        let agreed_leader = self.await_stable_leader().await?;
+        self.check_idle(agreed_leader.0).await?;
         if let Some(administrators) = &self.administrators {
             return administrators.check_service().await;
         }
         if self.part >= Part::Replication {
-            self.check_cost(agreed.0).await?;
-            self.check_rush(agreed.0).await?;
+            self.check_cost(agreed_leader.0).await?;
+            self.check_under_load(agreed_leader.0).await?;
         }
         if self.members().len() > 2 {
-            self.disrupt_follower(agreed).await?;
+            self.disrupt_follower(agreed_leader).await?;
             self.lose_minority().await?;
         }
         self.recover().await
@@ -66,10 +66,10 @@ impl Game {
         let mut details = String::new();
         for _ in 0..20 {
             let before = self.requests(leader);
-            let installs = self.cluster.installs();
+            let installs = self.cluster.install_count();
             self.adversary.wait_ms(250).await;
             let rate = 4 * (self.requests(leader) - before);
-            details = match self.cluster.installs() - installs {
+            details = match self.cluster.install_count() - installs {
                 0 if rate <= MAX_IDLE_REQUESTS_PER_S * followers => return Ok(()),
                 0 => format!("{rate} requests per second"),
                 _ => "its snapshot".to_owned(),
@@ -115,7 +115,7 @@ impl Game {
     }
 
     /// Checks that commands are committed while others keep arriving.
-    async fn check_rush(&self, leader: Server) -> ScenarioResult {
+    async fn check_under_load(&self, leader: Server) -> ScenarioResult {
         let cluster = &self.cluster;
         let before = self.commit_index(leader);
         cluster.sim.links(&Link::reliable().with_fixed_delay(10));
@@ -151,11 +151,11 @@ impl Game {
             if let Some(raft) = cluster.raft(leader).filter(|_| self.part >= Part::Replication) {
                 (0..self.dice.draw(1..=3)).for_each(|_| self.propose(leader, raft.clone()));
             }
-            cluster.hold_leader(&others, (leader, term), 300).await?;
+            cluster.expect_stable_leader(&others, (leader, term), 300).await?;
         }
         self.adversary.heal();
         self.recover().await?;
-        cluster.hold_leader(&others, (leader, term), 100).await?;
+        cluster.expect_stable_leader(&others, (leader, term), 100).await?;
         self.check_not_resent(leader, term, victim, shared)
     }
 
@@ -186,7 +186,7 @@ impl Game {
     /// The leader fails, with as many others as the cluster can spare. The rest must carry on.
     async fn lose_minority(&self) -> ScenarioResult {
         let cluster = &self.cluster;
-        let (old, _) = self.rest().await?;
+        let (old, _) = self.await_stable_leader().await?;
         let count = (cluster.all().len() as u64 - 3) / 2;
         let victims = [vec![old], self.dice.sample(&cluster.others(&[old]), count..=count)].concat();
         let others = cluster.others(&victims);

@@ -35,8 +35,8 @@ fn invalid_bounds_are_rejected() -> anyhow::Result<()> {
             Err(error) => ensure!(error.to_string().contains(expected_message), "`{text}`: {error}"),
         }
     }
-    let custom = Bounds::parse("servers=2 timeouts=3")?;
-    ensure!(custom.to_string() == "servers=2 timeouts=3", custom.to_string());
+    let custom_bounds = Bounds::parse("servers=2 timeouts=3")?;
+    ensure!(custom_bounds.to_string() == "servers=2 timeouts=3", custom_bounds.to_string());
     Ok(())
 }
 
@@ -70,8 +70,8 @@ fn a_search_is_deterministic() -> anyhow::Result<()> {
         "nothing was observable: {first:?}"
     );
     // Without duplicates there are fewer observable states, so the digest differs.
-    let (reduced, _) = search(&Bounds::parse("log link=1 duplicates=0")?, true, 0, &mut |_| {});
-    ensure!(reduced.observed != second.observed, "different bounds have the same digest");
+    let (reduced_result, _) = search(&Bounds::parse("log link=1 duplicates=0")?, true, 0, &mut |_| {});
+    ensure!(reduced_result.observed != second.observed, "different bounds have the same digest");
     Ok(())
 }
 

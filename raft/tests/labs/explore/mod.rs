@@ -15,7 +15,7 @@
 
 pub(crate) mod kit;
 
-use crate::harness::judged;
+use crate::harness::simulate_without_servers;
 use crate::script::{self, Script};
 use crate::setup::Setup;
 use anyhow::anyhow;
@@ -139,7 +139,7 @@ fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<Expl
     let explored = Rc::<RefCell<Option<ExplorationResult>>>::default();
     let to = explored.clone();
     let mut transport = scenario::connect(0)?;
-    let run = judged(0, Setup::new(name, 1), async move |_, _| {
+    let run = simulate_without_servers(0, Setup::new(name, 1), async move |_, _| {
         *to.borrow_mut() = Some(raft_explore::explore_remotely(&preset, &mut transport));
         Ok(())
     });

@@ -76,7 +76,7 @@ fn a_harmless_script_does_not_pass() -> anyhow::Result<()> {
 
 fn an_invalid_script_is_explained() -> anyhow::Result<()> {
     let long_script = "settle\n".repeat(101);
-    let wide = format!("propose s1 {}", "x".repeat(10_000));
+    let long_line = format!("propose s1 {}", "x".repeat(10_000));
     for (mode, text, expected_message) in [
         (
             NoJoint,
@@ -87,7 +87,7 @@ fn an_invalid_script_is_explained() -> anyhow::Result<()> {
         (NoJoint, "settle\ndisk s1 term=5 log=1", "line 2 starts with `disk`"),
         (NoJoint, "elect s1 with s6", "line 1: `elect s1 with s6` names an unknown server"),
         (NoJoint, &long_script, "it has 101 lines"),
-        (NoJoint, &wide, "10011 bytes; the maximum is 100 lines and 10000 bytes"),
+        (NoJoint, &long_line, "10011 bytes; the maximum is 100 lines and 10000 bytes"),
         (
             NoJoint,
             "elect s1 with s2",

@@ -19,16 +19,16 @@ struct Load {
     bytes: usize,
     /// The rate in megabits per second.
     megabits: u64,
-    for_ms: u64,
+    duration_ms: u64,
 }
 
 /// For half a second, the load rises to ten times the normal rate, or four times the link capacity. It then returns to
 /// normal, and the service must recover as soon as the links have had time to drain the backlog.
 pub(super) fn the_cluster_recovers_from_a_burst() -> anyhow::Result<()> {
-    let typical = Load { client: 1, bytes: 4096, megabits: 20, for_ms: 10_000 };
-    let burst = Load { client: 2, bytes: 4096, megabits: 180, for_ms: 500 };
+    let typical_load = Load { client: 1, bytes: 4096, megabits: 20, duration_ms: 10_000 };
+    let burst = Load { client: 2, bytes: 4096, megabits: 180, duration_ms: 500 };
     simulate_burst(async move |cluster| {
-        typical.start(&cluster);
+        typical_load.start(&cluster);
         cluster.sleep_ms(1_000).await;
         burst.start(&cluster);
         cluster.sleep_ms(500).await;
@@ -40,9 +40,9 @@ pub(super) fn the_cluster_recovers_from_a_burst() -> anyhow::Result<()> {
 
 /// Each of these writes takes 168 ms to transmit.
 pub(super) fn large_writes_are_delivered() -> anyhow::Result<()> {
-    let large = Load { client: 1, bytes: 1 << 20, megabits: 40, for_ms: 10_000 };
+    let large_load = Load { client: 1, bytes: 1 << 20, megabits: 40, duration_ms: 10_000 };
     simulate_burst(async move |cluster| {
-        large.start(&cluster);
+        large_load.start(&cluster);
         cluster.sleep_ms(3_000).await;
         expect_delivery(&cluster, "alongside them", 2_000).await;
         Ok(())
@@ -70,7 +70,7 @@ impl Load {
         let pause = Duration::from_micros(self.bytes as u64 * 8 / self.megabits);
         let host = cluster.sim.start(Node::Client(self.client));
         host.spawn(Box::pin(async move {
-            let end = cluster.sim.now() + Duration::from_millis(self.for_ms);
+            let end = cluster.sim.now() + Duration::from_millis(self.duration_ms);
             for n in 0u32.. {
                 if cluster.sim.now() >= end {
                     return;

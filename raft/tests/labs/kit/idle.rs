@@ -75,9 +75,9 @@ fn a_restarted_server_learns_the_commit_index(seed: u64) -> Run {
         cluster.agree_many("c", 5, &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, 5_000).await?;
         cluster.sleep_ms(1_000).await;
-        let returning = cluster.others(&[leader])[0];
-        cluster.crash(returning);
-        cluster.start_server(returning);
+        let restarted_server = cluster.others(&[leader])[0];
+        cluster.crash(restarted_server);
+        cluster.start_server(restarted_server);
         cluster.await_convergence(&servers, 1_000).await
     })
 }

@@ -107,13 +107,13 @@ fn the_disk_format_is_stable() -> anyhow::Result<()> {
 /// A message with several entries never exceeds the network's size limit.
 fn messages_are_bounded() -> anyhow::Result<()> {
     let entry_of = |bytes: usize| Entry { term: 1, command: Some(vec![0; bytes]) };
-    let third = MESSAGE_BYTES / 3;
+    let third_of_limit = MESSAGE_BYTES / 3;
     let log = Log::of(vec![
         entry_of(MESSAGE_BYTES * 2),
-        entry_of(third),
-        entry_of(third),
-        entry_of(third),
-        entry_of(third),
+        entry_of(third_of_limit),
+        entry_of(third_of_limit),
+        entry_of(third_of_limit),
+        entry_of(third_of_limit),
         entry_of(0),
     ]);
     for (from, limit, expected) in
@@ -165,12 +165,12 @@ fn effects_wait_for_earlier_writes() -> anyhow::Result<()> {
         release.pop().is_none() && release.needs_sync(),
         "a reply was released before all its writes were durable"
     );
-    let third = release.wrote();
+    let third_of_limit = release.wrote();
     ensure!(release.offer(send(false)).is_none(), "a message did not wait for the write before it");
     release.synced(second);
     ensure!(release.pop() == Some(reply(1)), "a reply was not released even though its writes were durable");
     ensure!(release.pop().is_none(), "a message was released before its write was durable");
-    release.synced(third);
+    release.synced(third_of_limit);
     ensure!(
         release.pop() == Some(send(false)) && !release.needs_sync(),
         "a message was not released even though all writes were durable"
@@ -180,19 +180,19 @@ fn effects_wait_for_earlier_writes() -> anyhow::Result<()> {
 
 fn simple_and_joint_quorums() -> anyhow::Result<()> {
     let set = |servers: &[u8]| servers.iter().copied().map(Server).collect::<BTreeSet<Server>>();
-    let five = Membership::of(set(&[1, 2, 3, 4, 5]));
-    ensure!(!five.is_quorum(&set(&[1, 2])), "two of five servers were considered a quorum");
-    ensure!(five.is_quorum(&set(&[1, 2, 3])), "three of five servers were not considered a quorum");
-    ensure!(!five.is_quorum(&set(&[1, 2, 6, 7, 8])), "servers that are not voters were counted");
-    let four = Membership::of(set(&[1, 2, 3, 4]));
-    ensure!(!four.is_quorum(&set(&[1, 2])), "half of four servers was considered a quorum");
+    let five_voters = Membership::of(set(&[1, 2, 3, 4, 5]));
+    ensure!(!five_voters.is_quorum(&set(&[1, 2])), "two of five servers were considered a quorum");
+    ensure!(five_voters.is_quorum(&set(&[1, 2, 3])), "three of five servers were not considered a quorum");
+    ensure!(!five_voters.is_quorum(&set(&[1, 2, 6, 7, 8])), "servers that are not voters were counted");
+    let four_voters = Membership::of(set(&[1, 2, 3, 4]));
+    ensure!(!four_voters.is_quorum(&set(&[1, 2])), "half of four servers was considered a quorum");
     let match_index = |server: Server| labrpc::schema::Index::from(server.0);
     ensure!(
-        five.agreed(match_index) == 3,
+        five_voters.agreed(match_index) == 3,
         "entry 3 is replicated on three of five servers but is not the agreed index"
     );
     ensure!(
-        four.agreed(match_index) == 2,
+        four_voters.agreed(match_index) == 2,
         "entry 2 is replicated on three of four servers but is not the agreed index"
     );
     let joint = Membership::of(set(&[1, 2, 3])).joint(set(&[3, 4, 5]));
@@ -213,11 +213,11 @@ fn simple_and_joint_quorums() -> anyhow::Result<()> {
 fn configurations_are_equal_only_if_their_sets_are() -> anyhow::Result<()> {
     let set = |bits: u8| (0..5).filter(move |id| bits >> id & 1 == 1).map(|id| Server(251 + id));
     let shapes = |bits| {
-        let single = Membership::of([Server(1)]);
+        let single_voter = Membership::of([Server(1)]);
         [
             Membership::of(set(bits)),
             Membership::of(set(bits)).joint([Server(1)]),
-            single.with_learners(set(bits)),
+            single_voter.with_learners(set(bits)),
         ]
     };
     let configurations: Vec<Membership> = (0..32).flat_map(shapes).collect();
@@ -258,7 +258,7 @@ fn a_single_server_leads_after_its_vote_is_durable() -> anyhow::Result<()> {
     let setup = Setup { durability: Durability::Real, ..Setup::elections("kit_single_server", 1) };
     let run = simulate(1, setup, async |cluster| {
         let elected = cluster.await_leader(&cluster.all(), 5_000).await?;
-        cluster.hold_leader(&cluster.all(), elected, 3_000).await
+        cluster.expect_stable_leader(&cluster.all(), elected, 3_000).await
     });
     ensure!(matches!(run.ending, Ending::Completed), "{:?}", run.ending);
     let at = |name| run.records.iter().position(|record| record.event.action().name() == name);
@@ -307,7 +307,7 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
         let _ = cores.wait();
     }
     ensure!(status.status.success(), "{}", String::from_utf8_lossy(&status.stderr));
-    let mut compared = 0;
+    let mut compared_count = 0;
     for scenario in crate::scenarios() {
         let seed = if scenario.seeded { 7 } else { 0 };
         let run = (scenario.run)(seed);
@@ -321,9 +321,9 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
             "{}, seed {seed}: two processes produced different traces",
             scenario.name
         );
-        compared += 1;
+        compared_count += 1;
     }
     std::fs::remove_dir_all(&folder)?;
-    ensure!(compared == names.len() && compared > 0, "no traces were compared");
+    ensure!(compared_count == names.len() && compared_count > 0, "no traces were compared");
     Ok(())
 }

@@ -24,8 +24,8 @@ fn a_reason_explains_a_single_condition() -> anyhow::Result<()> {
     for file in files.flatten().filter(|file| file.path().extension().is_some_and(|end| end == "script")) {
         let text = fs::read_to_string(file.path())?;
         Script::parse(&text)?;
-        let expects = |line: &&str| line.starts_with("expect ") || line.starts_with("exchange ");
-        for line in text.lines().filter(expects) {
+        let is_expectation = |line: &&str| line.starts_with("expect ") || line.starts_with("exchange ");
+        for line in text.lines().filter(is_expectation) {
             let Some((step, _)) = line.split_once("--") else { continue };
             // The term belongs to the reply that the line describes.
             let conditions =

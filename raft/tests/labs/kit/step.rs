@@ -1,7 +1,7 @@
 //! Tests of the kit: the simulation features that `cargo labs step` needs.
 
 use super::Test;
-use crate::harness::judged;
+use crate::harness::simulate_without_servers;
 use crate::script::peer_indexes::find_peer_indexes;
 use crate::script::play;
 use crate::setup::Setup;
@@ -101,7 +101,7 @@ fn indexes_are_found_in_any_design() -> anyhow::Result<()> {
 }
 
 fn output_is_attributed_to_its_server() -> anyhow::Result<()> {
-    let run = judged(0, Setup::new("kit_printed", 2), |sim, tally| async move {
+    let run = simulate_without_servers(0, Setup::new("kit_printed", 2), |sim, tally| async move {
         for server in [Server(2), Server(1)] {
             let _host = sim.start(server.into());
             sim.on_sync(server.into(), || labrpc::println!("I am {server}\nand print"));

@@ -35,14 +35,14 @@ pub(super) fn backup(seed: u64) -> Run {
         cluster.propose_all(second, "c", 50).await;
         cluster.sleep_ms(300).await;
         // The first two servers and the remaining server from the other three commit 50 commands.
-        let third = [leader, partner, right[0]];
-        cluster.sim.partition(&servers, &[&third]);
-        commit_batch(&cluster, "d", &third).await?;
+        let third_group = [leader, partner, right[0]];
+        cluster.sim.partition(&servers, &[&third_group]);
+        commit_batch(&cluster, "d", &third_group).await?;
         cluster.sim.heal_all(&servers);
         cluster.agree(b"last", &servers).await?;
         cluster.await_convergence(&servers, 2_000).await?;
-        cluster.never_delivered("a", "it could not reach a quorum")?;
-        cluster.never_delivered("c", "it could not reach a quorum")?;
+        cluster.check_never_delivered("a", "it could not reach a quorum")?;
+        cluster.check_never_delivered("c", "it could not reach a quorum")?;
         check_rejections(&cluster)
     })
 }
@@ -191,7 +191,7 @@ pub(super) fn unknown_term(seed: u64) -> Run {
         cluster.sim.heal_all(&servers);
         cluster.agree(b"last", &servers).await?;
         cluster.await_convergence(&servers, 2_000).await?;
-        cluster.never_delivered("orphan", "it could not reach a quorum")?;
+        cluster.check_never_delivered("orphan", "it could not reach a quorum")?;
         check_rejections(&cluster)
     })
 }

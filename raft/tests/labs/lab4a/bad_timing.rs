@@ -30,7 +30,7 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
             cluster.sleep_ms(1).await;
             cluster.propose(leader, command.as_bytes()).await
         };
-        let (answer, _) = tokio::join!(cluster.transfer_at(leader, successor), propose);
+        let (answer, _) = tokio::join!(cluster.request_transfer(leader, successor), propose);
         let _ = answer?;
         cluster.sleep_ms(LATE_MS / 2).await;
         set(Link::reliable());
@@ -46,7 +46,7 @@ pub(super) async fn transfer_right_after_election(cluster: &Cluster) -> Scenario
     // Ties go to the lowest or the highest ID. The first round of each pair ensures that another server leads.
     for next in [servers[0], servers[0], servers[servers.len() - 1], servers[servers.len() - 1]] {
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        let transfer_on = async {
+        let second_transfer = async {
             for _ in 0..MAX_TRANSFER_MS {
                 if let Some(state) = cluster.state(next).filter(|state| state.role == Role::Leader) {
                     return Some((cluster.transfer_to_any(next).await, state.term));
@@ -55,8 +55,8 @@ pub(super) async fn transfer_right_after_election(cluster: &Cluster) -> Scenario
             }
             None
         };
-        let (_, passed_on) = tokio::join!(cluster.transfer_at(leader, next), transfer_on);
-        let Some((answer, term)) = passed_on else { continue };
+        let (_, second_answer) = tokio::join!(cluster.request_transfer(leader, next), second_transfer);
+        let Some((answer, term)) = second_answer else { continue };
         cluster.sleep_ms(MAX_TRANSFER_MS).await;
         if answer?.is_ok() && cluster.agreed_leader(&servers) == Some((next, term)) {
             return Err(unmet(
@@ -85,7 +85,7 @@ pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioRes
         cluster.propose(leader, command).await
     };
     let (answer, ..) = tokio::join!(
-        cluster.transfer_at(leader, crashed),
+        cluster.request_transfer(leader, crashed),
         propose(b"held 1"),
         propose(b"held 2"),
         propose(b"held 3")
@@ -100,24 +100,24 @@ pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioRes
 
 /// Replaces two of three voters while the leader can reach only the old or only the new ones, and starts an election
 /// among them. The judge checks that they neither commit an entry nor elect a leader.
-pub(super) async fn one_majority_of_two(cluster: &Cluster) -> ScenarioResult {
+pub(super) async fn only_one_joint_majority(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     let old = voters(3..=5);
-    for reaches_old in [true, false] {
+    for reaches_old_voters in [true, false] {
         cluster.change(&servers, voters_only(3..=5).with_learners(voters(1..=2))).await?;
-        cluster.agree(format!("before the split {reaches_old}").as_bytes(), &servers).await?;
+        cluster.agree(format!("before the split {reaches_old_voters}").as_bytes(), &servers).await?;
         let (leader, _) = cluster.await_leader(&old, MAX_ELECTION_MS).await?;
         let new = vec![Server(1), Server(2), leader];
-        let side = if reaches_old { &old } else { &new };
+        let side = if reaches_old_voters { &old } else { &new };
         cluster.sim.partition(&servers, &[side]);
         // TimeoutNow skips the pre-vote, which would fail first.
         let successor = if side[0] == leader { side[1] } else { side[0] };
         let transfer = async {
             cluster.sleep_ms(50).await;
-            cluster.transfer_at(leader, successor).await
+            cluster.request_transfer(leader, successor).await
         };
         let (changed, transferred) =
-            tokio::join!(cluster.change_at(leader, voters_only(new.clone())), transfer);
+            tokio::join!(cluster.request_change(leader, voters_only(new.clone())), transfer);
         let _ = (changed?, transferred?);
         cluster.sleep_ms(100).await;
         cluster.sim.heal_all(&servers);
@@ -137,7 +137,7 @@ pub(super) async fn always_one_entry_behind(
     let (leader, _) = cluster.await_leader(voters, MAX_ELECTION_MS).await?;
     let answered = Cell::new(false);
     let change = async {
-        let answer = cluster.change_at(leader, voters_only(voters.iter().copied().chain([new]))).await;
+        let answer = cluster.request_change(leader, voters_only(voters.iter().copied().chain([new]))).await;
         answered.set(true);
         answer
     };

@@ -17,7 +17,7 @@ async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) 
         if leader == to {
             return Ok(());
         }
-        last = Some(cluster.transfer_at(leader, to).await?);
+        last = Some(cluster.request_transfer(leader, to).await?);
         cluster.sleep_ms(50).await;
     }
     Err(unmet(
@@ -64,7 +64,7 @@ pub(super) fn new_leaders(seed: u64) -> Run {
         cluster.crash(Server(1));
         let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         let target = voters_only([1, 3, 4, 5].map(Server));
-        if cluster.change_at(leader, target).await?.is_ok() {
+        if cluster.request_change(leader, target).await?.is_ok() {
             return Err(unmet(
                 "thesis §4.2.1",
                 format!("s1 was down, but {leader} reported that it had joined."),
@@ -74,7 +74,7 @@ pub(super) fn new_leaders(seed: u64) -> Run {
         }
         cluster.agree(b"without s1", &new).await?;
         cluster.start_server(Server(1));
-        bad_timing::one_majority_of_two(&cluster).await
+        bad_timing::only_one_joint_majority(&cluster).await
     })
 }
 
@@ -99,7 +99,7 @@ fn check_joined(cluster: &Cluster, leader: Server, answer: Answer) -> ScenarioRe
     }
 }
 
-pub(super) fn long_snapshot(seed: u64) -> Run {
+pub(super) fn large_snapshot(seed: u64) -> Run {
     let setup = Setup {
         durability: Durability::Real,
         snapshot_every: 10,
@@ -120,7 +120,7 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
             cluster.sleep_ms(PARTIAL_SNAPSHOT_MS).await;
             cluster.crash(Server(4));
         };
-        let (answer, ()) = tokio::join!(cluster.change_at(leader, voters_only(1..=4)), crash);
+        let (answer, ()) = tokio::join!(cluster.request_change(leader, voters_only(1..=4)), crash);
         if answer?.is_ok() {
             return Err(unmet(
                 "thesis §4.2.1",
@@ -139,14 +139,14 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
         while matches!(answer, Ok(Err(ChangeError::Busy))) {
             cluster.sleep_ms(50).await;
             let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
-            answer = cluster.change_at(leader, voters_only(1..=4)).await;
+            answer = cluster.request_change(leader, voters_only(1..=4)).await;
         }
         check_joined(&cluster, leader, answer)?;
         cluster.agree(b"after", &cluster.all()).await
     })
 }
 
-pub(super) fn cut_off_changing(seed: u64) -> Run {
+pub(super) fn reelected_during_change(seed: u64) -> Run {
     let setup =
         Setup { durability: Durability::Real, ..membership_setup("lab4a_23_reelected_during_change", 2, 3) };
     simulate(seed, setup, async |cluster| {
@@ -165,11 +165,11 @@ pub(super) fn cut_off_changing(seed: u64) -> Run {
             };
             let change = async {
                 if round == 0 {
-                    cluster.change_at(leader, voters_only(1..=3)).await
+                    cluster.request_change(leader, voters_only(1..=3)).await
                 } else {
                     // The transfer is still in progress when the leader detects that it is receiving no replies.
                     cluster.sleep_ms(200 + 100 * round).await;
-                    cluster.transfer_at(leader, Server(3 - leader.0)).await
+                    cluster.request_transfer(leader, Server(3 - leader.0)).await
                 }
             };
             let (answer, ()) = tokio::join!(change, cut);
@@ -180,7 +180,7 @@ pub(super) fn cut_off_changing(seed: u64) -> Run {
     })
 }
 
-pub(super) fn both_at_once(seed: u64) -> Run {
+pub(super) fn join_during_transfer(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_27_join_during_transfer", 3, 4), async |cluster| {
         let initial = voters(1..=3);
         cluster.agree_many("before ", 3, &initial).await?;
@@ -190,9 +190,9 @@ pub(super) fn both_at_once(seed: u64) -> Run {
         // The leadership transfer fails while s4 joins. Either request may be refused because of the other.
         let transfer = async {
             cluster.sleep_ms(5).await;
-            cluster.transfer_at(leader, crashed).await
+            cluster.request_transfer(leader, crashed).await
         };
-        let (change, transfer) = tokio::join!(cluster.change_at(leader, voters_only(1..=4)), transfer);
+        let (change, transfer) = tokio::join!(cluster.request_change(leader, voters_only(1..=4)), transfer);
         let (_, _) = (change?, transfer?);
         let running: Vec<Server> = initial.iter().copied().filter(|server| *server != crashed).collect();
         cluster.change(&running, voters_only(1..=4)).await?;
@@ -213,7 +213,7 @@ pub(super) fn learner_stays(seed: u64) -> Run {
             cluster.isolate(leader);
         };
         let (answer, ()) = tokio::join!(
-            cluster.change_at(leader, voters_only([1, 2, 3, 5].map(Server)).with_learners([Server(4)])),
+            cluster.request_change(leader, voters_only([1, 2, 3, 5].map(Server)).with_learners([Server(4)])),
             crash
         );
         let _ = answer?;
@@ -224,7 +224,7 @@ pub(super) fn learner_stays(seed: u64) -> Run {
     })
 }
 
-pub(super) fn leaves_unheard(seed: u64) -> Run {
+pub(super) fn leader_leaves_lossy(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..membership_setup("lab4a_24_leader_leaves_lossy", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
@@ -243,7 +243,7 @@ pub(super) fn leaves_unheard(seed: u64) -> Run {
     })
 }
 
-pub(super) fn never_quick(seed: u64) -> Run {
+pub(super) fn very_slow_new_server(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_25_very_slow_new_server", 3, 4), async |cluster| {
         let initial = voters(1..=3);
         for voter in &initial {
@@ -256,7 +256,7 @@ pub(super) fn never_quick(seed: u64) -> Run {
         // Each round takes longer than an election timeout. The change must end, whether or not the server becomes a
         // voter.
         let clients = crate::clients::Clients::with_delay(&cluster, 1, 300);
-        let answer = cluster.change_at(leader, voters_only(1..=4)).await?;
+        let answer = cluster.request_change(leader, voters_only(1..=4)).await?;
         clients.stop();
         let now = if answer.is_ok() { voters_only(1..=4) } else { voters_only(1..=3) };
         cluster.await_members(&initial, now).await?;

@@ -51,24 +51,24 @@ async fn expect_refusal(
     ))
 }
 
-pub(super) fn refused(seed: u64) -> Run {
+pub(super) fn invalid_requests(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_13_invalid_requests", 3, 4), async |cluster| {
         let initial = voters(1..=3);
         cluster.agree(b"before", &initial).await?;
         let (leader, term) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
         let follower = Server(1 + leader.0 % 3);
-        let change = cluster.change_at(follower, voters_only(1..=4));
+        let change = cluster.request_change(follower, voters_only(1..=4));
         expect_refusal(&cluster, follower, "to change the membership while it was a follower", change)
             .await?;
-        let transfer = cluster.transfer_at(follower, leader);
+        let transfer = cluster.request_transfer(follower, leader);
         expect_refusal(&cluster, follower, "to transfer leadership while it was a follower", transfer)
             .await?;
-        let transfer = cluster.transfer_at(leader, Server(4));
+        let transfer = cluster.request_transfer(leader, Server(4));
         expect_refusal(&cluster, leader, "to transfer leadership to s4, which is not a voter", transfer)
             .await?;
         // A transfer from the leader to itself has no effect, whatever the answer is.
-        let _ = cluster.transfer_at(leader, leader).await?;
-        cluster.hold_leader(&initial, (leader, term), 1_000).await?;
+        let _ = cluster.request_transfer(leader, leader).await?;
+        cluster.expect_stable_leader(&initial, (leader, term), 1_000).await?;
         cluster.await_members(&initial, voters_only(1..=3)).await?;
 
         // Two concurrent transfers: one may be refused, but both must get a response.
@@ -76,9 +76,9 @@ pub(super) fn refused(seed: u64) -> Run {
         cluster.isolate(last);
         let second = async {
             cluster.sleep_ms(10).await;
-            cluster.transfer_at(leader, follower).await
+            cluster.request_transfer(leader, follower).await
         };
-        let (first, second) = tokio::join!(cluster.transfer_at(leader, last), second);
+        let (first, second) = tokio::join!(cluster.request_transfer(leader, last), second);
         let (_, second) = (first?, second?);
         cluster.rejoin(last);
         let (now, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
@@ -98,7 +98,7 @@ pub(super) fn refused(seed: u64) -> Run {
 
         // A disconnected leader cannot know that its change is committed.
         cluster.isolate(leader);
-        let answer = cluster.change_at(leader, voters_only(1..=4)).await?;
+        let answer = cluster.request_change(leader, voters_only(1..=4)).await?;
         if answer.is_ok() {
             return Err(unmet(
                 "§6",
@@ -149,7 +149,7 @@ pub(super) fn transfer_to_any(seed: u64) -> Run {
     })
 }
 
-pub(super) fn repeated(seed: u64) -> Run {
+pub(super) fn duplicate_messages(seed: u64) -> Run {
     // The duplicates arrive after the election that they refer to.
     let link = Link { duplicate_requests: 1_000, delay_ns: 1_000_000..=30_000_000, ..Link::reliable() };
     simulate(seed, Setup { link, ..membership_setup("lab4a_15_duplicate_messages", 3, 3) }, async |cluster| {
@@ -159,15 +159,15 @@ pub(super) fn repeated(seed: u64) -> Run {
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let to = Server(1 + (leader.0 + round % 2) % 3);
             // The transfer may fail because messages arrive too late. The old leader then remains the leader.
-            let _ = cluster.transfer_at(leader, to).await?;
+            let _ = cluster.request_transfer(leader, to).await?;
             let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-            cluster.hold_leader(&servers, elected, 300).await?;
+            cluster.expect_stable_leader(&servers, elected, 300).await?;
         }
         cluster.agree(b"after", &servers).await
     })
 }
 
-pub(super) fn one_of_two(seed: u64) -> Run {
+pub(super) fn one_new_server_down(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_16_one_new_server_down", 3, 5), async |cluster| {
         let initial = voters(1..=3);
         cluster.agree_many("before ", 5, &initial).await?;
@@ -175,7 +175,7 @@ pub(super) fn one_of_two(seed: u64) -> Run {
         let crashed = Server(4 + (cluster.sim.seed() % 2) as u8);
         cluster.crash(crashed);
         let clients = Clients::start(&cluster, 2);
-        let answer = cluster.change_at(leader, voters_only(1..=5)).await?;
+        let answer = cluster.request_change(leader, voters_only(1..=5)).await?;
         clients.stop();
         if answer != Err(ChangeError::Behind { server: crashed }) {
             return Err(unmet(
@@ -193,18 +193,19 @@ pub(super) fn one_of_two(seed: u64) -> Run {
     })
 }
 
-pub(super) fn far_away(seed: u64) -> Run {
+pub(super) fn slow_new_servers(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_17_slow_new_servers", 3, 5), async |cluster| {
         let initial = voters(1..=3);
-        let distant = voters(4..=5);
-        for (local, distant) in
-            initial.iter().flat_map(|local| distant.iter().map(move |distant| (*local, *distant)))
+        let slow_servers = voters(4..=5);
+        for (local, slow_servers) in initial
+            .iter()
+            .flat_map(|local| slow_servers.iter().map(move |slow_servers| (*local, *slow_servers)))
         {
-            let slow = |link: &mut Link| {
+            let slow_down = |link: &mut Link| {
                 (link.delay_ns, link.bytes_per_s) = (15_000_000..=25_000_000, Some(400_000))
             };
-            cluster.sim.link(local.into(), distant.into(), slow);
-            cluster.sim.link(distant.into(), local.into(), slow);
+            cluster.sim.link(local.into(), slow_servers.into(), slow_down);
+            cluster.sim.link(slow_servers.into(), local.into(), slow_down);
         }
         // The first round is slow for the new servers, and later rounds are fast. This must hold even for a leader that
         // sends one entry at a time or ignores late replies.
@@ -218,7 +219,7 @@ pub(super) fn far_away(seed: u64) -> Run {
         cluster.agree(b"after", &new).await?;
         cluster.await_convergence(&new, MAX_ELECTION_MS).await?;
         let elected = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
-        cluster.hold_leader(&new, elected, 3_000).await?;
+        cluster.expect_stable_leader(&new, elected, 3_000).await?;
         check_no_leader_among(&cluster, voters(1..=2))?;
         bad_timing::always_one_entry_behind(&cluster, &new, Server(1)).await
     })
@@ -235,9 +236,9 @@ pub(super) fn learner(seed: u64) -> Run {
         for target in [voters([1, 2, 3, 5]), voters([1, 2, 5])] {
             let members = with_learner(voters_only(target.iter().copied()));
             cluster.change(&cluster.all(), members.clone()).await?;
-            let everyone: Vec<Server> = target.iter().copied().chain([Server(4)]).collect();
-            cluster.await_members(&everyone, members).await?;
-            cluster.agree(format!("with {} voters", target.len()).as_bytes(), &everyone).await?;
+            let all_servers: Vec<Server> = target.iter().copied().chain([Server(4)]).collect();
+            cluster.await_members(&all_servers, members).await?;
+            cluster.agree(format!("with {} voters", target.len()).as_bytes(), &all_servers).await?;
         }
         check_learners_do_not_lead(&cluster).await
     })
@@ -251,7 +252,7 @@ async fn check_learners_do_not_lead(cluster: &Cluster) -> ScenarioResult {
     cluster.change(&servers, voters_only(2..=4).with_learners([Server(1), Server(5)])).await?;
     cluster.agree(b"with two learners", &servers).await?;
     let (leader, _) = cluster.await_leader(&target, MAX_ELECTION_MS).await?;
-    let transfer = cluster.transfer_at(leader, Server(5));
+    let transfer = cluster.request_transfer(leader, Server(5));
     expect_refusal(cluster, leader, "to transfer leadership to s5, which is a learner", transfer).await?;
     let Err(error) = cluster.transfer_to_any(leader).await? else {
         return cluster.agree(b"after the transfer", &servers).await;
@@ -335,7 +336,7 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
         cluster.sleep_ms(50).await;
         confirms_read(cluster, leader, 3).await
     };
-    let (answer, is_read) = tokio::join!(cluster.change_at(leader, voters_only(new)), read);
+    let (answer, is_read) = tokio::join!(cluster.request_change(leader, voters_only(new)), read);
     let _ = answer?;
     if !is_read {
         return Ok(());

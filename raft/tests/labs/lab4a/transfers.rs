@@ -20,7 +20,7 @@ pub(super) fn transfer(seed: u64) -> Run {
             let name = format!("just before {round}: ");
             let count = 5;
             cluster.propose_all(leader, &name, count).await;
-            let result = cluster.transfer_at(leader, to).await?;
+            let result = cluster.request_transfer(leader, to).await?;
             let (now, _) = cluster.await_leader(&servers, MAX_TRANSFER_MS).await?;
             if result.is_err() || now != to {
                 return Err(unmet(
@@ -34,7 +34,7 @@ pub(super) fn transfer(seed: u64) -> Run {
                 ));
             }
             cluster.agree(format!("after {round}").as_bytes(), &servers).await?;
-            if cluster.never_delivered(&format!("{name}{count}"), "").is_ok() {
+            if cluster.check_never_delivered(&format!("{name}{count}"), "").is_ok() {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
@@ -56,7 +56,7 @@ pub(super) fn transfer(seed: u64) -> Run {
     })
 }
 
-pub(super) fn transfer_to_laggard(seed: u64) -> Run {
+pub(super) fn transfer_to_unreachable(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_08_transfer_to_unreachable", 3, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
@@ -65,7 +65,7 @@ pub(super) fn transfer_to_laggard(seed: u64) -> Run {
         cluster.isolate(lagging);
         let rest = cluster.others(&[lagging]);
         cluster.agree(b"missed", &rest).await?;
-        let transfer = cluster.transfer_at(leader, lagging);
+        let transfer = cluster.request_transfer(leader, lagging);
         let start = cluster.sim.now();
         let waiting = cluster.propose(leader, b"waits for the outcome");
         let (result, proposal) = tokio::join!(transfer, waiting);
@@ -87,10 +87,10 @@ pub(super) fn transfer_to_laggard(seed: u64) -> Run {
                 cluster.last_records(&[leader]),
             ));
         }
-        cluster.hold_leader(&rest, (leader, term), 1_000).await?;
+        cluster.expect_stable_leader(&rest, (leader, term), 1_000).await?;
         cluster.rejoin(lagging);
         // The server is reachable again, but is missing an entry.
-        let result = cluster.transfer_at(leader, lagging).await?;
+        let result = cluster.request_transfer(leader, lagging).await?;
         let (now, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         if result.is_ok() && now != lagging {
             return Err(unmet(

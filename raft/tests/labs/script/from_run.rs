@@ -9,7 +9,7 @@ use super::required_copies::RequiredCopies;
 use super::step::Script;
 use super::words::timer_word;
 use super::world::{Packet, World};
-use crate::harness::judged;
+use crate::harness::simulate_without_servers;
 use crate::record::{RecordedInput, RecordedStep};
 use crate::setup::Setup;
 use anyhow::bail;
@@ -56,7 +56,7 @@ pub(crate) fn from_run(
     let recording = recording.to_vec();
     let header = head.clone();
     let config = setup.config();
-    judged(0, setup, move |sim, _| async move {
+    simulate_without_servers(0, setup, move |sim, _| async move {
         let mut world = World::new(sim, &script, config, "the run").await;
         let mut builder = ScriptBuilder::new(&recording, durability);
         for (index, (input, _)) in recording.iter().enumerate() {
@@ -150,16 +150,16 @@ fn call_of(packet: &Packet) -> MessageKey {
 
 /// Returns how many identical messages are in flight.
 fn count_in_flight(world: &World, expected_key: &MessageKey) -> usize {
-    let same = |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *expected_key;
-    world.packets.iter().filter(same).count()
+    let has_same_key = |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *expected_key;
+    world.packets.iter().filter(has_same_key).count()
 }
 
 struct ScriptBuilder {
     /// The position of the current event.
     position: usize,
-    needed: RequiredCopies,
+    required_copies: RequiredCopies,
     /// For each request, the number of calls that have yet to fail.
-    to_fail: BTreeMap<MessageKey, usize>,
+    pending_failures: BTreeMap<MessageKey, usize>,
     /// The crashes, keyed by the position of the preceding input: the server, and its disk contents at the next start.
     crashes: BTreeMap<usize, (Server, Saved)>,
     started: BTreeSet<Server>,
@@ -189,8 +189,8 @@ impl ScriptBuilder {
         }
         ScriptBuilder {
             position: 0,
-            needed: RequiredCopies::from_recording(recording, durability),
-            to_fail: failures_left,
+            required_copies: RequiredCopies::from_recording(recording, durability),
+            pending_failures: failures_left,
             crashes,
             started: BTreeSet::new(),
         }
@@ -221,16 +221,18 @@ impl ScriptBuilder {
 
     fn input(&mut self, world: &World, me: Server, input: &Input) -> String {
         let packet = |expected_key: &MessageKey, late: bool| {
-            let same = |packet: &&Packet| {
+            let has_same_key = |packet: &&Packet| {
                 key(packet.from, packet.to, &packet.message) == *expected_key && packet.late == late
             };
-            world.packets.iter().find(same)
+            world.packets.iter().find(has_same_key)
         };
         let description = match input {
             Input::Request { .. } | Input::Reply { rep: Some(_), .. } => {
                 let key = arriving_message(me, input).expect("the input is a message");
                 let late = matches!(input, Input::Reply { late: true, .. });
-                let verb = if self.needed.after(self.position, &key) + 1 > count_in_flight(world, &key) {
+                let verb = if self.required_copies.count_after(self.position, &key) + 1
+                    > count_in_flight(world, &key)
+                {
                     "repeat"
                 } else {
                     "deliver"
@@ -241,7 +243,7 @@ impl ScriptBuilder {
             // The message may be either the request or the reply.
             Input::Reply { rep: None, .. } => {
                 let call = failed_request(me, input).expect("the input is a failed call");
-                self.to_fail.entry(call.clone()).and_modify(|left| *left -= 1);
+                self.pending_failures.entry(call.clone()).and_modify(|left| *left -= 1);
                 let mut call_packets =
                     world.packets.iter().filter(|packet| !packet.late && call_of(packet) == call);
                 call_packets.next().map(|packet| format!("fail {}", message_name(world, packet)))
@@ -279,12 +281,12 @@ impl ScriptBuilder {
         while let Some(packet) = world.packets.get(index) {
             let key = key(packet.from, packet.to, &packet.message);
             let call = call_of(packet);
-            let must_fail = self.to_fail.get(&call).is_some_and(|left| *left > 0);
-            let has_late = || world.packets.iter().any(|other| other.late && call_of(other) == call);
-            let awaited = if !packet.late && (must_fail || has_late()) {
-                must_fail || self.needed.arrives_after(self.position, &key)
+            let must_fail = self.pending_failures.get(&call).is_some_and(|left| *left > 0);
+            let has_late_packet = || world.packets.iter().any(|other| other.late && call_of(other) == call);
+            let awaited = if !packet.late && (must_fail || has_late_packet()) {
+                must_fail || self.required_copies.arrives_after(self.position, &key)
             } else {
-                count_in_flight(world, &key) <= self.needed.after(self.position, &key)
+                count_in_flight(world, &key) <= self.required_copies.count_after(self.position, &key)
             };
             if awaited {
                 index += 1;
@@ -300,11 +302,12 @@ impl ScriptBuilder {
 /// Returns a message's name in scripts.
 pub(super) fn message_name(world: &World, packet: &Packet) -> String {
     let topic = Topic::from_request(packet.message.request());
-    let same = |other: &&Packet| {
+    let has_same_key = |other: &&Packet| {
         (other.from, other.to) == (packet.from, packet.to)
             && Topic::from_request(other.message.request()) == topic
     };
-    let before = world.packets.iter().take_while(|other| !std::ptr::eq(*other, packet)).filter(same).count();
+    let before =
+        world.packets.iter().take_while(|other| !std::ptr::eq(*other, packet)).filter(has_same_key).count();
     let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
     format!("{}->{} {}{ordinal}", packet.from, packet.to, topic.word())
 }
@@ -312,8 +315,8 @@ pub(super) fn message_name(world: &World, packet: &Packet) -> String {
 /// Returns the bytes as text if a script can express them, that is, if they are words separated by single spaces.
 fn as_words(bytes: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(bytes).ok()?;
-    let fits = |c: char| !c.is_whitespace() && !c.is_control() && c != '#';
-    let is_word = |word: &str| !word.is_empty() && word.chars().all(fits);
+    let is_word_char = |c: char| !c.is_whitespace() && !c.is_control() && c != '#';
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_word_char);
     (text.split(' ').all(is_word) && !text.contains("--")).then_some(text)
 }
 
@@ -326,12 +329,12 @@ fn stored_data(saved: &Saved) -> impl PartialEq + '_ {
 fn surviving_writes(world: &World, me: Server, saved: &Saved) -> usize {
     let Some(real) = world.real.get(&me) else { return 0 };
     let mut disk = real.disk.clone();
-    let mut surviving = 0;
+    let mut surviving_count = 0;
     for (number, write) in (1..).zip(real.pending_writes()) {
         storage::apply(&mut disk, write);
         if stored_data(&disk) == stored_data(saved) {
-            surviving = number;
+            surviving_count = number;
         }
     }
-    surviving
+    surviving_count
 }

@@ -33,7 +33,7 @@ impl World {
                 return Ok(());
             }
         }
-        Err(self.not_elected(candidate, others))
+        Err(self.election_failure(candidate, others))
     }
 
     fn is_leader(&self, server: Server) -> bool {
@@ -65,13 +65,13 @@ impl World {
     }
 
     /// Explains why the candidate was not elected.
-    fn not_elected(&self, candidate: Server, others: &[Server]) -> Expectation {
+    fn election_failure(&self, candidate: Server, others: &[Server]) -> Expectation {
         let end = |server: Server| {
             let state = self.real[&server].core.state();
             (state.last_term, state.last_index)
         };
         let electorate = self.real[&candidate].core.membership().electorate(self.mode);
-        let newer = others.iter().find(|server| end(**server) > end(candidate));
+        let more_up_to_date_server = others.iter().find(|server| end(**server) > end(candidate));
         let voters = others.iter().copied().chain([candidate]).collect();
         let is_cut = |voter: &Server| {
             [(*voter, candidate), (candidate, *voter)].iter().any(|link| self.cuts.contains(link))
@@ -83,7 +83,7 @@ impl World {
                 "according to its log, it is not a voter (the voters are {})",
                 describe_voters(&electorate)
             )
-        } else if let Some(server) = newer {
+        } else if let Some(server) = more_up_to_date_server {
             format!("the log of {server} is more up to date, so {server} refuses to vote for it (§5.4.1)")
         } else if !electorate.is_quorum(&voters) {
             format!(
@@ -94,18 +94,18 @@ impl World {
             "one of the servers refused to vote for it".to_owned()
         };
         let advice = "Choose other voters, or change the servers' state beforehand.";
-        self.impossible(format!("{candidate} was not elected: {reason}."), advice, candidate)
+        self.impossible_step(format!("{candidate} was not elected: {reason}."), advice, candidate)
     }
 
     /// Requests a membership change from a leader.
     pub(super) fn change(&mut self, leader: Server, members: &Membership) -> ScenarioResult {
         self.require_running(leader)?;
         let now = self.real[&leader].core.membership();
-        let differ = now.voters().symmetric_difference(members.voters()).count();
-        if self.mode == Some(UnsafeMode::NoNoopBarrier) && differ > 1 {
-            let message = format!("This change adds and removes a total of {differ} servers.");
+        let changed_voters = now.voters().symmetric_difference(members.voters()).count();
+        if self.mode == Some(UnsafeMode::NoNoopBarrier) && changed_voters > 1 {
+            let message = format!("This change adds and removes a total of {changed_voters} servers.");
             let advice = "In this mode, add or remove one server at a time, each on its own line.";
-            return Err(self.impossible(message, advice, leader));
+            return Err(self.impossible_step(message, advice, leader));
         }
         self.send_admin_request(leader, Input::Change { id: 0, members: members.clone() })
     }
@@ -114,10 +114,10 @@ impl World {
     pub(super) fn send_admin_request(&mut self, leader: Server, input: Input) -> ScenarioResult {
         self.require_running(leader)?;
         if let Some(real) = self.real.get_mut(&leader) {
-            real.settled = None;
+            real.change_answer = None;
         }
         self.step(leader, input, None);
-        match &self.real[&leader].settled {
+        match &self.real[&leader].change_answer {
             Some(Err(error)) => {
                 let message = format!("{leader} refused: {error}.");
                 let advice = match error {
@@ -126,7 +126,7 @@ impl World {
                     }
                     _ => "Send the request to the leader, and name only existing servers.",
                 };
-                Err(self.impossible(message, advice, leader))
+                Err(self.impossible_step(message, advice, leader))
             }
             Some(Ok(())) | None => Ok(()),
         }
@@ -138,11 +138,11 @@ impl World {
             return Ok(());
         }
         let message = format!("{server} is down.");
-        Err(self.impossible(message, &format!("Add `restart {server}` before this line."), server))
+        Err(self.impossible_step(message, &format!("Add `restart {server}` before this line."), server))
     }
 
     /// Creates the failure for an impossible step.
-    pub(super) fn impossible(&self, message: String, advice: &str, server: Server) -> Expectation {
+    pub(super) fn impossible_step(&self, message: String, advice: &str, server: Server) -> Expectation {
         unmet(self.source, message, advice, self.witness(server, "its last event"))
     }
 }

@@ -208,8 +208,9 @@ fn log_mismatch(
 }
 
 fn answer_mismatch(server: Server, real: &RealServer, expected: &Expected) -> Option<Mismatch> {
-    let expected = expected.answered.as_ref().filter(|expected| real.answered.as_ref() != Some(expected))?;
-    let answered = real.answered.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
+    let expected =
+        expected.answered.as_ref().filter(|expected| real.proposal_answer.as_ref() != Some(expected))?;
+    let answered = real.proposal_answer.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
     mismatch(
         format!(
             "{server} answered the last proposal with {answered}, not with {}.",

@@ -145,11 +145,11 @@ fn is_orphan(world: &World, packet: &Packet) -> bool {
 }
 
 fn unanswered_calls(world: &World, from: Server, real: &RealServer) -> Vec<CallMoment> {
-    let lost = real.awaited.iter().filter(|call| !world.can_be_answered(call));
+    let lost = real.awaited_calls.iter().filter(|call| !world.can_be_answered(call));
     let capture_call = |call: &OpenCall| CallMoment {
         from: from.to_string(),
         to: call.to.to_string(),
-        link: call.link(from, &real.awaited),
+        link: call.link(from, &real.awaited_calls),
         title: describe_request(&call.req).0,
     };
     lost.map(capture_call).collect()

@@ -39,13 +39,13 @@ impl World {
     /// is late.
     pub(super) fn time_out(&mut self, link: &Selector) -> ScenarioResult {
         self.require_running(link.from)?;
-        let awaited = &mut self.real.get_mut(&link.from).expect("the server is running").awaited;
+        let awaited = &mut self.real.get_mut(&link.from).expect("the server is running").awaited_calls;
         let mut matching = awaited.iter().enumerate().filter(|(_, call)| call.matches(link));
         let Some((position, _)) = matching.nth(link.position) else {
             let message = format!("{} is not waiting for such a reply from {}.", link.from, link.to);
             let advice = "Only a leader waits for replies, after it has sent entries, a commit index or a \
                 snapshot.";
-            return Err(self.impossible(message, advice, link.from));
+            return Err(self.impossible_step(message, advice, link.from));
         };
         let OpenCall { stamp, to, req } = awaited.remove(position);
         for packet in self.packets.iter_mut().filter(|packet| packet.call == stamp) {

@@ -40,13 +40,13 @@ pub(super) struct RealServer {
     /// The last leader that the server heard from, and that leader's term.
     pub(super) last_leader: Option<(Server, Term)>,
     /// The answer to the last proposal.
-    pub(super) answered: Option<Result<(Index, Term), NotLeader>>,
+    pub(super) proposal_answer: Option<Result<(Index, Term), NotLeader>>,
     /// The answer to the last membership change or leadership transfer request.
-    pub(super) settled: Option<Result<(), ChangeError>>,
+    pub(super) change_answer: Option<Result<(), ChangeError>>,
     /// Requests that the server has not replied to.
     calls: BTreeMap<Call, PendingRequest>,
     /// Replication messages that are awaiting a reply, oldest first.
-    pub(super) awaited: Vec<OpenCall>,
+    pub(super) awaited_calls: Vec<OpenCall>,
 }
 
 /// A request that the server has received.
@@ -105,10 +105,10 @@ impl RealServer {
             timers,
             armed,
             last_leader,
-            answered,
-            settled,
+            proposal_answer: answered,
+            change_answer: settled,
             calls,
-            awaited,
+            awaited_calls: awaited,
         };
         real.perform(effects, packets);
         real
@@ -145,7 +145,7 @@ impl RealServer {
 
     /// Stops waiting for the reply to a message.
     pub(super) fn finish_call(&mut self, call: Option<Stamp>) {
-        self.awaited.retain(|open| open.stamp != call);
+        self.awaited_calls.retain(|open| open.stamp != call);
     }
 
     /// Passes an input to the core. Inputs and effects are serialized, as for a core in another process.
@@ -207,7 +207,7 @@ impl RealServer {
         match (effect, call) {
             (Effect::Send { to, req, .. }, _) => {
                 if req.replicates() {
-                    self.awaited.push(OpenCall { stamp, to, req: req.clone() });
+                    self.awaited_calls.push(OpenCall { stamp, to, req: req.clone() });
                 }
                 let message = Message::Request(req);
                 packets.push(Packet { from, to, stamp, call: stamp, message, late: false });
@@ -215,8 +215,8 @@ impl RealServer {
             (Effect::Reply { rep, .. }, Some(PendingRequest { from: to, req, call, late })) => {
                 packets.push(Packet { from, to, stamp, call, message: Message::Reply(req, rep), late });
             }
-            (Effect::Answer { result, .. }, _) => self.answered = Some(result),
-            (Effect::Settled { result, .. }, _) => self.settled = Some(result),
+            (Effect::Answer { result, .. }, _) => self.proposal_answer = Some(result),
+            (Effect::Settled { result, .. }, _) => self.change_answer = Some(result),
             _ => {}
         }
     }

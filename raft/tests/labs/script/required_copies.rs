@@ -43,7 +43,7 @@ impl RequiredCopies {
     }
 
     /// Returns how many copies of a message must be in flight after the event at this position.
-    pub(super) fn after(&self, index: usize, key: &MessageKey) -> usize {
+    pub(super) fn count_after(&self, index: usize, key: &MessageKey) -> usize {
         let Some(moves) = self.0.get(key) else { return 0 };
         let next = moves.partition_point(|(at, _)| *at <= index);
         moves.get(next).map_or(0, |(_, needed)| *needed)
@@ -59,13 +59,13 @@ impl RequiredCopies {
 /// Counts backwards from the end: each arrival needs one more copy, and each send provides one.
 fn count_copies(moves: &[(usize, bool)]) -> Vec<(usize, usize)> {
     let mut needed = 0_usize;
-    let mut counted = Vec::new();
-    for (index, arrives) in moves.iter().rev() {
-        needed = if *arrives { needed + 1 } else { needed.saturating_sub(1) };
-        counted.push((*index, needed));
+    let mut counts = Vec::new();
+    for (index, is_arrival) in moves.iter().rev() {
+        needed = if *is_arrival { needed + 1 } else { needed.saturating_sub(1) };
+        counts.push((*index, needed));
     }
-    counted.reverse();
-    counted
+    counts.reverse();
+    counts
 }
 
 /// Tracks which messages a server sends and when. Most are held until its writes are durable, and a crash discards

@@ -77,10 +77,10 @@ impl World {
     ) -> ScenarioResult {
         let mut refused = None;
         for _ in 0..MAX_DELIVERIES {
-            let arrives = |Packet { to, message, .. }: &Packet| {
+            let is_arrival = |Packet { to, message, .. }: &Packet| {
                 self.real.contains_key(to) || self.scripted.contains_key(to) && message.is_replication()
             };
-            let next = self.packets.iter().position(|packet| is_match(packet) && arrives(packet));
+            let next = self.packets.iter().position(|packet| is_match(packet) && is_arrival(packet));
             let Some(next) = next.filter(|_| !is_done(self)) else { return Ok(()) };
             let packet = self.packets.remove(next);
             if let Message::Reply(Req::Append(args), Rep::Append(AppendReply { success: false, .. })) =

@@ -6,7 +6,7 @@ use super::real::RealServer;
 use super::scripted_server::ScriptedServer;
 use super::step::{Script, Selector, Step};
 use super::words::{role_name, timer_word};
-use crate::harness::judged;
+use crate::harness::simulate_without_servers;
 use crate::setup::Setup;
 use labrpc::schema::Stamp;
 use labrpc_sim::{Options, Sim};
@@ -51,7 +51,7 @@ pub(crate) fn run(
         ..Setup::new(name, script.servers.len() as u8)
     };
     let config = setup.config();
-    judged(0, setup, move |sim, tally| async move {
+    simulate_without_servers(0, setup, move |sim, tally| async move {
         let mut world = World::new(sim, &script, config, source).await;
         let printed = tally.take_printed();
         scenario::report_moment(0, 0, || Moment::capture(&world, &printed));
@@ -193,7 +193,7 @@ impl World {
                 self.require_running(*server)?;
                 let command = command.clone().into_bytes();
                 if let Some(real) = self.real.get_mut(server) {
-                    real.answered = None;
+                    real.proposal_answer = None;
                 }
                 self.step(*server, Input::Propose { id: 0, command }, None);
             }

@@ -49,7 +49,7 @@ pub(crate) struct State {
     /// Whether the limit is a quota, which cannot be detected until it is exceeded.
     pub(crate) quota: bool,
     /// The birth time of all files, which distinguishes them from their copies.
-    pub(crate) born: u128,
+    pub(crate) birth_time: u128,
 }
 
 /// The simulated disk. Clones share the same contents.
@@ -69,7 +69,7 @@ impl TestDisk {
             fail_sync: false,
             capacity: u64::MAX,
             quota: false,
-            born: seed.into(),
+            birth_time: seed.into(),
         })))
     }
 
@@ -88,9 +88,9 @@ impl TestDisk {
         let keep = state.random.random_bool(0.5);
         let torn = state.random.random_bool(0.5);
         let survives = |random: &mut Pcg64Mcg| if torn { random.random_bool(0.5) } else { keep };
-        for naming in std::mem::take(&mut state.unsynced) {
+        for name_change in std::mem::take(&mut state.unsynced) {
             if survives(&mut state.random) {
-                naming.apply(&mut state.durable_names);
+                name_change.apply(&mut state.durable_names);
             }
         }
         state.names = state.durable_names.clone();
@@ -186,10 +186,10 @@ impl State {
         if self.changes > self.crash_at { Err(power_failed()) } else { Ok(self.changes < self.crash_at) }
     }
 
-    fn change_name(&mut self, naming: NameChange) -> io::Result<()> {
+    fn change_name(&mut self, name_change: NameChange) -> io::Result<()> {
         let completes = self.count_change()?;
-        naming.clone().apply(&mut self.names);
-        self.unsynced.push(naming);
+        name_change.clone().apply(&mut self.names);
+        self.unsynced.push(name_change);
         if completes { Ok(()) } else { Err(power_failed()) }
     }
 }
@@ -251,7 +251,7 @@ impl Folder for TestDisk {
         let state = self.state();
         Ok(Some(FileId {
             inode: *state.names.get(name).ok_or(io::ErrorKind::NotFound)? as u64,
-            born: state.born,
+            born: state.birth_time,
         }))
     }
 }

@@ -90,9 +90,9 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
 fn a_segment_grows_if_there_is_no_space_for_another() {
     let disk = TestDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
-    let extra = 2 * options().segment_bytes - 1;
+    let extra_bytes = 2 * options().segment_bytes - 1;
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
-    disk.state().capacity = used + extra / 2;
+    disk.state().capacity = used + extra_bytes / 2;
     for index in 1..=60 {
         wal.write(&entry(index, 50));
         wal.sync().expect("the disk has space for one more batch");
@@ -248,14 +248,14 @@ fn an_interrupted_transfer_resumes() {
     let (receiver, _) = open_log(&other, &options()).expect("an empty disk opens");
     for part in 1..=3 {
         // The connection breaks after every 100,000 bytes.
-        let mut receiving = receiver.snapshots.receive(&sent).expect("the disk works");
-        assert!(receiving.offset() >= (part - 1) * 65_536, "{}", receiving.offset());
-        while receiving.offset() < part * 100_000 {
-            let chunk = wal.snapshots.chunk(&sent, receiving.offset(), 10_000).expect("it exists");
-            receiving.append(&chunk).expect("the disk works");
+        let mut incoming_snapshot = receiver.snapshots.receive(&sent).expect("the disk works");
+        assert!(incoming_snapshot.offset() >= (part - 1) * 65_536, "{}", incoming_snapshot.offset());
+        while incoming_snapshot.offset() < part * 100_000 {
+            let chunk = wal.snapshots.chunk(&sent, incoming_snapshot.offset(), 10_000).expect("it exists");
+            incoming_snapshot.append(&chunk).expect("the disk works");
         }
         if part == 3 {
-            receiving.finish().expect("the transfer is complete");
+            incoming_snapshot.finish().expect("the transfer is complete");
         }
     }
     assert_eq!(receiver.snapshots.read(&sent).expect("it exists"), state);
@@ -263,17 +263,17 @@ fn an_interrupted_transfer_resumes() {
 
     // Data with a bad checksum is rejected, and the next transfer starts over.
     let corrupt = Descriptor { checksum: 1, ..sent.clone() };
-    let mut receiving = receiver.snapshots.receive(&corrupt).expect("the disk works");
-    receiving.append(&state).expect("the disk works");
-    receiving.finish().expect_err("the checksum differs");
+    let mut incoming_snapshot = receiver.snapshots.receive(&corrupt).expect("the disk works");
+    incoming_snapshot.append(&state).expect("the disk works");
+    incoming_snapshot.finish().expect_err("the checksum differs");
     assert_eq!(receiver.snapshots.receive(&corrupt).expect("the disk works").offset(), 0);
 
     // The same applies to a file that could not be synced: it may be readable now but missing after a power failure.
-    let third = TestDisk::new(3);
-    let (receiver, _) = open_log(&third, &options()).expect("an empty disk opens");
-    let mut receiving = receiver.snapshots.receive(&sent).expect("the disk works");
-    receiving.append(&state).expect("the disk works");
-    third.state().fail_sync = true;
-    receiving.finish().expect_err("the disk failed");
+    let third_disk = TestDisk::new(3);
+    let (receiver, _) = open_log(&third_disk, &options()).expect("an empty disk opens");
+    let mut incoming_snapshot = receiver.snapshots.receive(&sent).expect("the disk works");
+    incoming_snapshot.append(&state).expect("the disk works");
+    third_disk.state().fail_sync = true;
+    incoming_snapshot.finish().expect_err("the disk failed");
     assert_eq!(receiver.snapshots.receive(&sent).expect("the disk works").offset(), 0);
 }

@@ -39,7 +39,7 @@ pub(crate) struct TestServer {
     /// The state after all writes.
     pub(crate) current: Saved,
     /// The state at the last completed sync (or at startup, if syncs are disabled) and after each subsequent write.
-    possible: Vec<Saved>,
+    possible_states: Vec<Saved>,
     /// The committed entries, except those installed from a snapshot.
     committed: BTreeMap<Index, Entry>,
     commit: Index,
@@ -71,7 +71,7 @@ impl TestServer {
         let commit = wal.committed().max(saved.log.base().0);
         let mut committed = BTreeMap::new();
         if let Some(before) = before {
-            let possible = before.possible.iter().cloned().map(normalize).collect::<Vec<_>>();
+            let possible = before.possible_states.iter().cloned().map(normalize).collect::<Vec<_>>();
             assert!(possible.contains(&saved), "recovered\n{saved:?}\nbut expected one of\n{possible:#?}");
             committed = before.committed.clone();
             committed.retain(|index, _| *index <= commit);
@@ -95,7 +95,7 @@ impl TestServer {
         let now = saved.clone();
         let possible = vec![saved];
         let random = Pcg64Mcg::seed_from_u64(seed);
-        Ok(TestServer { wal, random, current: now, possible, committed, commit, term })
+        Ok(TestServer { wal, random, current: now, possible_states: possible, committed, commit, term })
     }
 
     fn write(&mut self, write: Write) {
@@ -104,13 +104,13 @@ impl TestServer {
         if !matches!(write, Write::Snapshot(_)) {
             assert_eq!(result, durable(&self.current), "after {write:?}");
         }
-        self.possible.push(self.current.clone());
+        self.possible_states.push(self.current.clone());
     }
 
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.wal.sync()?;
         if self.wal.is_fsync_enabled() {
-            self.possible = vec![self.current.clone()];
+            self.possible_states = vec![self.current.clone()];
         }
         Ok(())
     }
@@ -190,9 +190,9 @@ impl TestServer {
         let length = state.len() as u64;
         let checksum = crc32fast::hash(&state);
         let descriptor = raft_wal::Descriptor { index, term: self.term, length, checksum, members: None };
-        let mut receiving = self.wal.snapshots.receive(&descriptor)?;
-        receiving.append(&state[receiving.offset() as usize..])?;
-        receiving.finish()?;
+        let mut incoming_snapshot = self.wal.snapshots.receive(&descriptor)?;
+        incoming_snapshot.append(&state[incoming_snapshot.offset() as usize..])?;
+        incoming_snapshot.finish()?;
         self.commit = index;
         self.write(Write::Snapshot(descriptor.to_snap()));
         self.write(Write::Compact { upto: index });

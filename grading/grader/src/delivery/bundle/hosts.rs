@@ -91,20 +91,20 @@ pub fn error_results(config: &BundleConfig, reason: &str) -> Option<String> {
 /// Returns an error if an archive cannot be created.
 pub fn files(grader: Files, bundle_config: &BundleConfig, image: &str) -> std::io::Result<Files> {
     let config = grader.get(CONFIG_FILE).cloned().unwrap_or_default();
-    let pretty = |value: Value| format!("{value:#}\n").into_bytes();
+    let pretty_json = |value: Value| format!("{value:#}\n").into_bytes();
     let (base, setup, platform_files) = match bundle_config.host {
         Host::Gradescope => return Ok(grader),
         Host::Classroom50 => {
             let platform_files = vec![
                 ("autograder/autograder.py", include_bytes!("hosts/autograder.py").to_vec()),
                 ("autograder/bundle.json", config),
-                ("runtime.json", pretty(json!({ "container": { "image": image, "user": "root" } }))),
+                ("runtime.json", pretty_json(json!({ "container": { "image": image, "user": "root" } }))),
             ];
             (DEBIAN, CLASSROOM50_SETUP, platform_files)
         }
         Host::Prairielearn => {
             let platform_files = vec![
-                ("question/info.json", pretty(question(bundle_config, image))),
+                ("question/info.json", pretty_json(question(bundle_config, image))),
                 ("question/question.html", include_bytes!("hosts/question.html").to_vec()),
                 ("question/tests/bundle.json", config),
             ];
@@ -113,7 +113,7 @@ pub fn files(grader: Files, bundle_config: &BundleConfig, image: &str) -> std::i
         Host::Autolab => {
             let platform_files = vec![
                 ("autograde-Makefile", include_bytes!("hosts/autograde-Makefile").to_vec()),
-                ("autograde.tar", tar_with(CONFIG_FILE, &config)?),
+                ("autograde.tar", single_file_tar(CONFIG_FILE, &config)?),
             ];
             ("autograding_image", AUTOLAB_SETUP, platform_files)
         }
@@ -143,7 +143,7 @@ fn question(config: &BundleConfig, image: &str) -> Value {
     })
 }
 
-fn tar_with(name: &str, bytes: &[u8]) -> std::io::Result<Vec<u8>> {
+fn single_file_tar(name: &str, bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut header = tar::Header::new_gnu();
     header.set_size(bytes.len() as u64);
     header.set_mode(0o644);

@@ -131,11 +131,11 @@ fn load_rubric(arguments: &BundleArguments, prepared_kit: &PreparedKit) -> Resul
     }
     let mut tests =
         prepared_kit.artifacts.listed_tests.iter().filter(|test| prepared_kit.parts.contains(&test.part));
-    match tests.find(|test| arguments.host == Host::Classroom50 && rubric.worth(test).fract() != 0.0) {
+    match tests.find(|test| arguments.host == Host::Classroom50 && rubric.points_for(test).fract() != 0.0) {
         Some(test) => Err(CliError::usage(format!(
             "Classroom 50 only accepts whole points, but {} is worth {}. Change the points in the rubric",
             test.name,
-            rubric.worth(test)
+            rubric.points_for(test)
         ))),
         None => Ok(rubric),
     }

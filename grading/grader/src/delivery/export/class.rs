@@ -16,13 +16,13 @@ pub fn junit(gradebook: &Gradebook) -> Result<String, CliError> {
     let mut report = Report::new("grades");
     for row in &gradebook.rows {
         let mut suite = TestSuite::new(sanitize(&row.member.id));
-        suite.add_test_cases(row.student.results().map(|result| case(row, result)));
+        suite.add_test_cases(row.student.results().map(|result| test_case(row, result)));
         report.add_test_suite(suite);
     }
     report.to_string().map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))
 }
 
-fn case(row: &Row, result: &TestResult) -> TestCase {
+fn test_case(row: &Row, result: &TestResult) -> TestCase {
     let reason = sanitize(result.reason.as_deref().unwrap_or_default());
     let mut status = match result.status {
         Status::Passed => TestCaseStatus::success(),

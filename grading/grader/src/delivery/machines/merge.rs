@@ -98,13 +98,13 @@ fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliErr
     }
     let Some(((number, total), ids)) = missing.iter().next() else { return Ok(()) };
     let examples: Vec<&str> = ids.iter().take(3).map(String::as_str).collect();
-    let more = if ids.len() > examples.len() {
+    let more_suffix = if ids.len() > examples.len() {
         format!(" and {} more", ids.len() - examples.len())
     } else {
         String::new()
     };
     Err(CliError::usage(format!(
-        "not graded: {}{more}. Run the machine with --shard {number}/{total} again, and add its folder to this \
+        "not graded: {}{more_suffix}. Run the machine with --shard {number}/{total} again, and add its folder to this \
          command",
         examples.join(", ")
     )))

@@ -40,8 +40,8 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         ["serve", path] => serve(path),
         ["greet"] => std::io::stdout().write_all(b"hello"),
         ["leave", milliseconds, path] => spawn_self(&["late", milliseconds, path]),
-        ["leave-and-wait", early, milliseconds, late] => spawn_self(&["late", milliseconds, late])
-            .and_then(|()| std::fs::write(early, "started"))
+        ["leave-and-wait", start_marker, milliseconds, late] => spawn_self(&["late", milliseconds, late])
+            .and_then(|()| std::fs::write(start_marker, "started"))
             .map(|()| std::thread::sleep(Duration::from_secs(60))),
         ["late", milliseconds, path] => {
             std::thread::sleep(Duration::from_millis(parse_number(milliseconds)));

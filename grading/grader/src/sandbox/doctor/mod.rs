@@ -106,18 +106,18 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
     let setup_error = |error: std::io::Error| anyhow!("cannot prepare the sandbox tests: {error}");
     let folder = tempfile::tempdir().map_err(setup_error)?;
     let path_of = |name: &str| folder.path().join(name);
-    let outside = path_of("outside");
+    let outside_path = path_of("outside");
     let writable = path_of("own");
     // Make sure that no attempt fails merely because of file permissions.
-    for folder in [folder.path(), &outside, &writable] {
+    for folder in [folder.path(), &outside_path, &writable] {
         fs::create_dir_all(folder).map_err(setup_error)?;
         fs::set_permissions(folder, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
     }
-    let secret = outside.join("secret");
+    let secret = outside_path.join("secret");
     fs::write(&secret, "the hidden tests").map_err(setup_error)?;
     let internet = TcpListener::bind("127.0.0.1:0").map_err(setup_error)?;
     let port = internet.local_addr().map_err(setup_error)?.port().to_string();
-    let socket = outside.join("socket");
+    let socket = outside_path.join("socket");
     let _local = UnixListener::bind(&socket).map_err(setup_error)?;
     fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
 
@@ -141,7 +141,7 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
         !late.exists()
     };
     let own_file = text(&writable.join("file"));
-    let new_file = text(&outside.join("new"));
+    let new_file = text(&outside_path.join("new"));
     let [secret, socket] = [secret, socket].map(|path| text(&path));
     let pid = std::process::id().to_string();
     let succeeded = |outcome| outcome == Outcome::Code(0);

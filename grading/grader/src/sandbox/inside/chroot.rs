@@ -34,21 +34,21 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
     let mut copied = libraries(&plan.helper)?;
     copied.extend(plan.readable.iter().cloned().chain([program.to_owned()]));
     copied.retain(|path| !path.starts_with(&root) && path.exists());
-    let under_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
+    let path_in_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
     // An earlier program may have left links in the folder, which root must not write through.
     let paths = copied.iter().chain(&plan.writable).map(PathBuf::as_path).chain([NULL.as_ref()]);
     for top in paths.filter_map(|path| path.iter().nth(1)) {
         remove(&root.join(top))?;
     }
     for path in &copied {
-        copy(path, &under_root(path))?;
+        copy(path, &path_in_root(path))?;
     }
-    create_parents(&under_root(NULL.as_ref()))?;
-    fs::File::create(under_root(NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
+    create_parents(&path_in_root(NULL.as_ref()))?;
+    fs::File::create(path_in_root(NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
     if temporary.is_none() {
-        create_parents(&under_root(&root))?;
+        create_parents(&path_in_root(&root))?;
         // gVisor cannot create files through a link to plain `/`.
-        symlink("/.", under_root(&root))?;
+        symlink("/.", path_in_root(&root))?;
     }
     plan.root = Some(root);
     Ok(temporary)
