@@ -119,7 +119,7 @@ fn bench_open_operations() {
             [("get/put", [1, 1, 0, 0, 0]), ("cas", [2, 1, 0, 2, 0]), ("append", [2, 1, 4, 0, 0])]
         {
             for error_rate in [0, 20] {
-                let mut decided = 0;
+                let mut decided_count = 0;
                 let mut invalid = 0;
                 let mut longest = Duration::ZERO;
                 for seed in 0..COUNT {
@@ -140,7 +140,7 @@ fn bench_open_operations() {
                     let elapsed = now(clock).saturating_sub(start);
                     longest = longest.max(elapsed);
                     invalid += u64::from(matches!(verdict, Verdict::Violation(_)));
-                    decided += u64::from(
+                    decided_count += u64::from(
                         elapsed < Duration::from_millis(20) && !matches!(verdict, Verdict::Unknown(_)),
                     );
                 }
@@ -148,7 +148,7 @@ fn bench_open_operations() {
                     "100 operations, 20 open, {kind}, {name}, {}: {:.1} % decided within 20 ms, {invalid} \
                      violations, longest {:.1} ms",
                     if error_rate > 0 { "with wrong results" } else { "correct" },
-                    100.0 * decided as f64 / COUNT as f64,
+                    100.0 * decided_count as f64 / COUNT as f64,
                     longest.as_secs_f64() * 1e3
                 );
             }

@@ -65,7 +65,7 @@ fn parse(path: &std::path::Path, mut on_event: impl FnMut(u64, Record)) {
 }
 
 fn generate_run(count: usize) -> Script {
-    let mut script = Script::started(SERVERS).real();
+    let mut script = Script::started(SERVERS).with_real_disks();
     let mut entries: Vec<Entry> = Vec::new();
     while script.records.len() < count {
         let last = entries.last().map_or((0, 0), |(index, term, _)| (*index, *term));

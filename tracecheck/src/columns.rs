@@ -74,10 +74,10 @@ pub struct Table<'a> {
 impl<'a> Table<'a> {
     /// Creates a table with these columns, ignoring the nodes in `options`.
     pub fn new(nodes: Vec<Node>, options: &'a ColumnOptions) -> Table<'a> {
-        let available = options.width.saturating_sub(MARGIN) / nodes.len().max(1);
+        let available_width = options.width.saturating_sub(MARGIN) / nodes.len().max(1);
         Table {
             options,
-            cell: available.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60),
+            cell: available_width.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60),
             nodes,
             clients: false,
         }
@@ -136,9 +136,9 @@ impl<'a> Table<'a> {
         for (index, part) in
             wrap(note, right_edge.saturating_sub(indent).max(MIN_COLUMN_WIDTH)).iter().enumerate()
         {
-            let hook = if index == 0 { "^ " } else { "  " };
+            let marker = if index == 0 { "^ " } else { "  " };
             let part = if self.options.color { part.bold().to_string() } else { part.clone() };
-            push_line(out, &format!(">{:w$}{hook}{part}", "", w = indent.saturating_sub(1)));
+            push_line(out, &format!(">{:w$}{marker}{part}", "", w = indent.saturating_sub(1)));
         }
     }
 

@@ -22,9 +22,9 @@ pub fn explain_violation_with<'a>(
     let mut paragraph = |head: &str, text: &str| {
         let width = options.width.saturating_sub(head.chars().count() + 1).max(20);
         for (index, line) in wrap(text, width).iter().enumerate() {
-            let lead = if index == 0 { head.to_owned() } else { " ".repeat(head.chars().count()) };
-            let lead = if options.color { lead.bold().to_string() } else { lead };
-            let _ = writeln!(out, "{lead} {line}");
+            let prefix = if index == 0 { head.to_owned() } else { " ".repeat(head.chars().count()) };
+            let prefix = if options.color { prefix.bold().to_string() } else { prefix };
+            let _ = writeln!(out, "{prefix} {line}");
         }
     };
     paragraph(v.rule.id, &v.sentence);
@@ -35,8 +35,8 @@ pub fn explain_violation_with<'a>(
     }
     let witnesses: Vec<&Record> = v.witnesses.iter().filter_map(|witness| records(witness.at)).collect();
     if !witnesses.is_empty() {
-        let noted = v.witnesses.iter().filter(|witness| !witness.note.is_empty());
-        let notes = noted.map(|witness| (witness.at, witness.note.clone())).collect();
+        let annotated_witnesses = v.witnesses.iter().filter(|witness| !witness.note.is_empty());
+        let notes = annotated_witnesses.map(|witness| (witness.at, witness.note.clone())).collect();
         out.push('\n');
         out.push_str(&columns(&witnesses, &ColumnOptions { nodes: None, notes, ..options.clone() }));
     }

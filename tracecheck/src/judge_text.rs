@@ -11,13 +11,13 @@ use tracecheck_schema::Header;
 /// Returns an error if the text is not a trace. A trace with an incomplete last line is judged as truncated.
 pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
     let (header, mut reader) = Reader::open(text.as_bytes())?;
-    let mut offline = Offline::new(&header);
+    let mut offline_judge = Offline::new(&header);
     while let Some(next) = reader.next_record() {
         match next {
-            Ok((line, record)) => offline.push(line, record),
-            Err(error) if error.is_cut() => return Ok((header, offline.finish(true).0)),
+            Ok((line, record)) => offline_judge.push(line, record),
+            Err(error) if error.is_cut() => return Ok((header, offline_judge.finish(true).0)),
             Err(error) => return Err(error),
         }
     }
-    Ok((header, offline.finish(false).0))
+    Ok((header, offline_judge.finish(false).0))
 }

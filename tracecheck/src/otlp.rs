@@ -20,17 +20,17 @@ const CLIENT: u8 = 3;
 pub struct Spans {
     spans: Vec<Span>,
     /// The latest span of an operation on a node, as an index into `spans`.
-    newest: BTreeMap<(Op, Node), usize>,
+    latest_spans: BTreeMap<(Op, Node), usize>,
     /// Entries being written to a server's disk: the digest and the write's start time.
-    writing: BTreeMap<(Server, Index), (u64, u64)>,
+    pending_writes: BTreeMap<(Server, Index), (u64, u64)>,
     /// Entries on disk, keyed by digest: the server, and the write's start and end times.
-    stored: BTreeMap<u64, Vec<(Server, u64, u64)>>,
+    stored_entries: BTreeMap<u64, Vec<(Server, u64, u64)>>,
     /// The server that committed each operation, by the digest of its entry.
     committed: BTreeMap<u64, Server>,
     /// The operation in each entry, by digest.
     operations_by_digest: BTreeMap<u64, Op>,
     /// The `tracing` spans, by their first record.
-    traced: BTreeMap<Stamp, message::Span>,
+    traced_spans: BTreeMap<Stamp, message::Span>,
     last_ns: u64,
 }
 
@@ -56,11 +56,11 @@ impl Spans {
             Event::Invoke { op, call } => self.begin(node, *op, None, call.to_string(), CLIENT, now),
             Event::Return { op, outcome } => self.end(node, *op, outcome, now),
             Event::PutRecvd { op } | Event::GetRecvd { op } => {
-                let client = self.newest.get(&(*op, Node::Client(op.client_id))).copied();
+                let client = self.latest_spans.get(&(*op, Node::Client(op.client_id))).copied();
                 self.begin(node, *op, client, "request".to_owned(), SERVER, now);
             }
             Event::PutFwdRecvd { op, from } | Event::GetFwdRecvd { op, from } => {
-                let forwarded = self.newest.get(&(*op, (*from).into())).copied();
+                let forwarded = self.latest_spans.get(&(*op, (*from).into())).copied();
                 self.begin(node, *op, forwarded, "forwarded request".to_owned(), SERVER, now);
             }
             Event::PutResult { op, outcome } | Event::GetResult { op, outcome } => {
@@ -69,17 +69,18 @@ impl Spans {
             Event::LogWrite { from, entries, .. } if *from > 0 => {
                 let Some(server) = node.server() else { return };
                 // These entries replace the end of the log.
-                self.writing.retain(|(at, index), _| *at != server || index < from);
+                self.pending_writes.retain(|(at, index), _| *at != server || index < from);
                 for entry in entries.iter().filter(|entry| entry.2 != 0) {
-                    self.writing.insert((server, entry.0), (entry.2, now));
+                    self.pending_writes.insert((server, entry.0), (entry.2, now));
                 }
             }
             Event::Durable { last_index, .. } => {
                 let Some(server) = node.server() else { return };
-                let pending = self.writing.range((server, 0)..=(server, *last_index)).map(|(at, _)| *at);
+                let pending =
+                    self.pending_writes.range((server, 0)..=(server, *last_index)).map(|(at, _)| *at);
                 for at in pending.collect::<Vec<_>>() {
-                    if let Some((operation, since)) = self.writing.remove(&at) {
-                        self.stored.entry(operation).or_default().push((server, since, now));
+                    if let Some((operation, since)) = self.pending_writes.remove(&at) {
+                        self.stored_entries.entry(operation).or_default().push((server, since, now));
                     }
                 }
             }
@@ -93,12 +94,12 @@ impl Spans {
             }
             Event::SpanStart { name, fields, parent } => self.begin_traced(record, name, fields, *parent),
             Event::SpanEnd { span, .. } => {
-                if let Some(span) = self.traced.get_mut(span) {
+                if let Some(span) = self.traced_spans.get_mut(span) {
                     (span.end_time_unix_nano, span.status) = (now.to_string(), message::Status::default());
                 }
             }
             Event::Logged { name, fields, span: Some(span) } => {
-                if let Some(traced) = self.traced.get_mut(span) {
+                if let Some(traced) = self.traced_spans.get_mut(span) {
                     let mut attributes = message::Attribute::all(fields);
                     // A handler without a span of its own records its events in the caller's.
                     attributes.extend(
@@ -118,8 +119,8 @@ impl Spans {
 
     fn begin_traced(&mut self, record: &Record, name: &str, fields: &Fields, parent: Option<Stamp>) {
         // The high bit keeps these IDs apart from those of derived spans.
-        let id = (1 << 63) + self.traced.len() as u64;
-        let parent = parent.and_then(|parent| self.traced.get(&parent));
+        let id = (1 << 63) + self.traced_spans.len() as u64;
+        let parent = parent.and_then(|parent| self.traced_spans.get(&parent));
         let span = message::Span {
             trace_id: parent.map_or_else(|| format!("{id:032x}"), |parent| parent.trace_id.clone()),
             span_id: format!("{id:016x}"),
@@ -135,12 +136,12 @@ impl Spans {
                 message: "the node or the trace ends before this span".to_owned(),
             },
         };
-        self.traced.insert(record.at, span);
+        self.traced_spans.insert(record.at, span);
     }
 
     /// Ends the open spans of one node, or of all nodes.
     fn end_traced(&mut self, node: Option<Node>, now: u64) {
-        for (start, span) in &mut self.traced {
+        for (start, span) in &mut self.traced_spans {
             if span.end_time_unix_nano.is_empty() && node.is_none_or(|node| node == start.node) {
                 span.end_time_unix_nano = now.to_string();
             }
@@ -148,12 +149,12 @@ impl Spans {
     }
 
     fn begin(&mut self, node: Node, op: Op, parent: Option<usize>, name: String, kind: u8, from: u64) {
-        self.newest.insert((op, node), self.spans.len());
+        self.latest_spans.insert((op, node), self.spans.len());
         self.spans.push(Span { node, op, parent, name, kind, from, to: None, outcome: None });
     }
 
     fn end(&mut self, node: Node, op: Op, outcome: &KvOutcome, now: u64) {
-        if let Some(index) = self.newest.get(&(op, node)) {
+        if let Some(index) = self.latest_spans.get(&(op, node)) {
             let span = &mut self.spans[*index];
             (span.to, span.outcome) = (Some(now), Some(outcome.clone()));
         }
@@ -161,11 +162,11 @@ impl Spans {
 
     /// Returns all spans as one OTLP message, along with the span count.
     pub fn finish(mut self) -> (String, usize) {
-        for (operation, disks) in std::mem::take(&mut self.stored) {
+        for (operation, disks) in std::mem::take(&mut self.stored_entries) {
             // If no server executed an entry, its operation is unknown.
             let Some(op) = self.operations_by_digest.get(&operation).copied() else { continue };
             let leader = self.committed.get(&operation);
-            let parent = leader.and_then(|leader| self.newest.get(&(op, (*leader).into()))).copied();
+            let parent = leader.and_then(|leader| self.latest_spans.get(&(op, (*leader).into()))).copied();
             for (server, from, to) in disks {
                 let name = "write to disk".to_owned();
                 let node = server.into();
@@ -178,8 +179,10 @@ impl Spans {
             nodes.entry(span.node).or_default().push(self.to_otlp_span(index, span));
         }
         self.end_traced(None, self.last_ns);
-        let count = self.spans.len() + self.traced.len();
-        self.traced.into_iter().for_each(|(start, span)| nodes.entry(start.node).or_default().push(span));
+        let count = self.spans.len() + self.traced_spans.len();
+        self.traced_spans
+            .into_iter()
+            .for_each(|(start, span)| nodes.entry(start.node).or_default().push(span));
         let resource_spans = nodes.into_iter().map(|(node, spans)| message::ResourceSpans::new(node, spans));
         let message = message::Message { resource_spans: resource_spans.collect() };
         (serde_json::to_string(&message).expect("spans can always be serialized"), count)

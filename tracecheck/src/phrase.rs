@@ -15,7 +15,7 @@ pub fn phrase(record: &Record) -> String {
 
 /// Like [`phrase`], but shortens keys and values only if the phrase is longer than both `available` and the default
 /// width.
-pub(crate) fn phrase_within(record: &Record, available: usize) -> String {
+pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
     match &record.event {
         Event::ServerStart { .. } => match record.state {
             Some(state) if state.term > 0 => format!("starts in t{}", state.term),
@@ -43,22 +43,22 @@ pub(crate) fn phrase_within(record: &Record, available: usize) -> String {
         Event::ProposalRejected { term, .. } => format!("lost t{term}"),
         Event::CoordElected { term, .. } => format!("LEADER t{term}"),
         Event::CoordStepDown { term, .. } => format!("steps down as leader t{term}"),
-        Event::TimerFired { timer: fired } => format!("{} fires", timer_name(*fired)),
+        Event::TimerFired { timer } => format!("{} fires", timer_name(*timer)),
         other => log_phrase(other)
-            .or_else(|| service_phrase(other, available.max(DEFAULT_WIDTH)))
+            .or_else(|| service_phrase(other, max_width.max(DEFAULT_WIDTH)))
             .or_else(|| shard_phrase(other).map(|text| escape_control(&text)))
             .or_else(|| {
-                Some(ellipsize(&escape_control(&protocol_phrase(other)?), available.max(DEFAULT_WIDTH)))
+                Some(ellipsize(&escape_control(&protocol_phrase(other)?), max_width.max(DEFAULT_WIDTH)))
             })
             .unwrap_or_else(|| network_phrase(other)),
     }
 }
 
 /// Describes client and service events.
-fn service_phrase(event: &Event, available: usize) -> Option<String> {
-    let fit = |head: String, text: String| {
-        let available = available.saturating_sub(head.chars().count());
-        head + &ellipsize(&escape_control(&text), available)
+fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
+    let fit_to_width = |head: String, text: String| {
+        let max_width = max_width.saturating_sub(head.chars().count());
+        head + &ellipsize(&escape_control(&text), max_width)
     };
     Some(match event {
         Event::ServerFail { server_id } => format!("declares {server_id} failed"),
@@ -66,8 +66,8 @@ fn service_phrase(event: &Event, available: usize) -> Option<String> {
         Event::ReadPoint { id, index } => format!("leadership confirmed: read {id} up to {index}"),
         Event::KvslibStart { .. } => "client starts".to_owned(),
         Event::KvslibStop { .. } => "client stops".to_owned(),
-        Event::Invoke { op, call } => fit(format!("invokes {op}: "), call.to_string()),
-        Event::Return { op, outcome } => fit(format!("returns {op}: "), outcome.to_string()),
+        Event::Invoke { op, call } => fit_to_width(format!("invokes {op}: "), call.to_string()),
+        Event::Return { op, outcome } => fit_to_width(format!("returns {op}: "), outcome.to_string()),
         Event::Unavailable { server_id } => format!("{server_id} is unavailable"),
         Event::Available { server_id } => format!("{server_id} is available again"),
         Event::PutRecvd { op } => format!("received put {op}"),
@@ -76,17 +76,21 @@ fn service_phrase(event: &Event, available: usize) -> Option<String> {
         Event::GetFwd { op, to } => format!("forwards get {op} to {to}"),
         Event::PutFwdRecvd { op, from } => format!("received put {op} from {from}"),
         Event::GetFwdRecvd { op, from } => format!("received get {op} from {from}"),
-        Event::PutResult { op, outcome } => fit(format!("responds to put {op}: "), outcome.to_string()),
-        Event::GetResult { op, outcome } => fit(format!("responds to get {op}: "), outcome.to_string()),
+        Event::PutResult { op, outcome } => {
+            fit_to_width(format!("responds to put {op}: "), outcome.to_string())
+        }
+        Event::GetResult { op, outcome } => {
+            fit_to_width(format!("responds to get {op}: "), outcome.to_string())
+        }
         Event::Executed { index, op, call, outcome, .. } => {
             let head = format!("executes {index}, {op}: ");
             let (call, outcome) = (escape_control(&call.to_string()), escape_control(&outcome.to_string()));
             let [call_width, outcome_width] = [&call, &outcome].map(|text| text.chars().count());
             // Each part gets half of the space, plus whatever the other part does not use.
-            let available = available.saturating_sub(head.chars().count() + 2);
-            let call = ellipsize(&call, (available / 2).max(available.saturating_sub(outcome_width)));
+            let max_width = max_width.saturating_sub(head.chars().count() + 2);
+            let call = ellipsize(&call, (max_width / 2).max(max_width.saturating_sub(outcome_width)));
             let outcome =
-                ellipsize(&outcome, (available - available / 2).max(available.saturating_sub(call_width)));
+                ellipsize(&outcome, (max_width - max_width / 2).max(max_width.saturating_sub(call_width)));
             format!("{head}{call}: {outcome}")
         }
         Event::StateSaved { index, .. } => format!("saves its state up to {index}"),
@@ -177,11 +181,12 @@ fn shard_phrase(event: &Event) -> Option<String> {
 
 /// Formats what a server has: `serves 0 1 2, frozen 3`.
 pub(crate) fn format_shards(shards: &[(Shard, Holding)]) -> String {
-    let shards_with = |status: ShardStatus| -> String {
-        let matching = shards.iter().filter(|(_, holding)| holding.status == status);
-        matching.map(|(shard, _)| format!(" {shard}")).collect()
+    let format_with_status = |status: ShardStatus| -> String {
+        let matching_shards = shards.iter().filter(|(_, holding)| holding.status == status);
+        matching_shards.map(|(shard, _)| format!(" {shard}")).collect()
     };
-    let (served, frozen) = (shards_with(ShardStatus::Serving), shards_with(ShardStatus::Frozen));
+    let (served, frozen) =
+        (format_with_status(ShardStatus::Serving), format_with_status(ShardStatus::Frozen));
     let served = if served.is_empty() { " no shard" } else { &served };
     format!("serves{served}{}{frozen}", if frozen.is_empty() { "" } else { ", frozen" })
 }

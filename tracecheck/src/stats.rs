@@ -177,7 +177,7 @@ impl Stats {
             return;
         }
         (self.committed, self.commits) = (index, self.commits + 1);
-        self.commit_gap = longer(self.commit_gap, (self.last_commit, t_ns));
+        self.commit_gap = longer_gap(self.commit_gap, (self.last_commit, t_ns));
         self.last_commit = self.last_commit.max(t_ns);
     }
 
@@ -192,22 +192,22 @@ impl Stats {
             self.leaders.iter().map(|reign| (reign.from_ns, reign.until_ns.unwrap_or(self.end_ns))).collect();
         reigns.sort_unstable();
         let mut longest = (0, 0);
-        let mut led_until = 0;
+        let mut leadership_end = 0;
         for (from, until) in reigns {
-            longest = longer(longest, (led_until, from));
-            led_until = led_until.max(until);
+            longest = longer_gap(longest, (leadership_end, from));
+            leadership_end = leadership_end.max(until);
         }
-        longer(longest, (led_until, self.end_ns))
+        longer_gap(longest, (leadership_end, self.end_ns))
     }
 
     /// Returns the longest period without a new commit.
     pub fn longest_commit_gap(&self) -> Gap {
-        longer(self.commit_gap, (self.last_commit, self.end_ns))
+        longer_gap(self.commit_gap, (self.last_commit, self.end_ns))
     }
 }
 
 /// Returns the longer of two gaps, or the first if they are equal.
-fn longer(first: Gap, second: Gap) -> Gap {
+fn longer_gap(first: Gap, second: Gap) -> Gap {
     let length = |(from, to): Gap| to.saturating_sub(from);
     if length(second) > length(first) { second } else { first }
 }

@@ -52,7 +52,7 @@ pub struct Story {
     shard: Shard,
     shards: Shards,
     notes: BTreeMap<Stamp, Vec<String>>,
-    extra: Vec<Stamp>,
+    extra_records: Vec<Stamp>,
     /// The notes on an entry whose line is written at the ShardState record that follows it.
     pending: Vec<String>,
     lines: Vec<Line>,
@@ -67,7 +67,7 @@ impl Story {
             shard: shard % SHARDS,
             shards: Shards::default(),
             notes,
-            extra: Vec::new(),
+            extra_records: Vec::new(),
             pending: Vec::new(),
             lines: Vec::new(),
         }
@@ -75,8 +75,8 @@ impl Story {
 
     /// Shows these records too, without notes.
     #[must_use]
-    pub fn including(self, extra: Vec<Stamp>) -> Story {
-        Story { extra, ..self }
+    pub fn including(self, extra_records: Vec<Stamp>) -> Story {
+        Story { extra_records, ..self }
     }
 
     /// Adds the next record.
@@ -90,7 +90,7 @@ impl Story {
         let notes = std::mem::take(&mut self.pending);
         let (node_name, text, weight) = match self.describe(record, !notes.is_empty()) {
             Some(line) => line,
-            None if notes.is_empty() && !self.extra.contains(&record.at) => return,
+            None if notes.is_empty() && !self.extra_records.contains(&record.at) => return,
             None => {
                 let node = if let Event::Printed { by, .. } = record.event { by } else { record.at.node };
                 (node.to_string(), phrase(record), Weight::Witness)
@@ -170,31 +170,35 @@ impl Story {
     /// Renders the story, `width` characters wide. Shows at most `limit` events, but all witnesses.
     pub fn render(&self, width: usize, limit: usize) -> String {
         const MARGIN: usize = 15;
-        let mut ranked: Vec<usize> = (0..self.lines.len()).collect();
+        let mut ranked_indexes: Vec<usize> = (0..self.lines.len()).collect();
         // The most recent events are shown whatever their weight: they lead up to the failure.
         let is_recent = |index: usize| index + limit / 3 >= self.lines.len();
         let weight = |index: usize| self.lines[index].weight;
-        ranked.sort_by_key(|index| {
+        ranked_indexes.sort_by_key(|index| {
             (weight(*index) == Weight::Witness, is_recent(*index), weight(*index), *index)
         });
         let witnesses = self.lines.iter().filter(|line| line.weight == Weight::Witness).count();
-        let mut selected = ranked.split_off(ranked.len().saturating_sub(limit.max(witnesses)));
+        let mut selected =
+            ranked_indexes.split_off(ranked_indexes.len().saturating_sub(limit.max(witnesses)));
         selected.sort_unstable();
-        let omitted =
-            if ranked.is_empty() { String::new() } else { format!(" ({} events omitted)", ranked.len()) };
+        let omitted = if ranked_indexes.is_empty() {
+            String::new()
+        } else {
+            format!(" ({} events omitted)", ranked_indexes.len())
+        };
         let mut out = format!("  seconds      the story of shard {}{omitted}\n", self.shard);
-        let available = width.saturating_sub(MARGIN).max(20);
+        let available_width = width.saturating_sub(MARGIN).max(20);
         for Line { t_ns, node_name, text, notes, times, .. } in
             selected.into_iter().map(|index| &self.lines[index])
         {
             let marker = if notes.is_empty() { ' ' } else { '>' };
             let text = if *times > 1 { format!("{text} ({times} times)") } else { text.clone() };
-            let mut lead = format!("{marker}{:>8} {node_name:<4}", format_seconds(*t_ns));
-            for part in wrap(&text, available) {
-                out += &format!("{:<MARGIN$}{part}\n", std::mem::take(&mut lead));
+            let mut prefix = format!("{marker}{:>8} {node_name:<4}", format_seconds(*t_ns));
+            for part in wrap(&text, available_width) {
+                out += &format!("{:<MARGIN$}{part}\n", std::mem::take(&mut prefix));
             }
             for (number, part) in
-                wrap(&notes.join("; "), available - 2).iter().enumerate().filter(|_| marker == '>')
+                wrap(&notes.join("; "), available_width - 2).iter().enumerate().filter(|_| marker == '>')
             {
                 out += &format!("{marker:<MARGIN$}{}{part}\n", if number == 0 { "^ " } else { "  " });
             }
@@ -300,7 +304,7 @@ pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], message: &str
         .iter()
         .find(|record| matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. }))?;
     // Records such as a snapshot or a layout cover all shards, so the sentence is asked first.
-    let mentioned = message.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
+    let mentioned_shard = message.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
     let is_shown = |record: &Record| match &record.event {
         _ if witnesses.iter().all(|witness| witness.at != record.at) => None,
         Event::LayoutStored { layout, .. } => {
@@ -310,5 +314,5 @@ pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], message: &str
         Event::Invoke { call, .. } | Event::Executed { call, .. } if call.key() == "layout" => None,
         event => shard_in(event),
     };
-    mentioned.map(|digit| digit as Shard).or_else(|| records.iter().rev().find_map(is_shown))
+    mentioned_shard.map(|digit| digit as Shard).or_else(|| records.iter().rev().find_map(is_shown))
 }

@@ -131,7 +131,7 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     let (text, broken) = (passing_trace().text(), failing_trace().text());
     let lines = text.lines().count();
     let whole_line = cli.file("whole_line.jsonl", text.rsplit_once("{").expect("a last line").0);
-    let middle = cli.file("middle.jsonl", truncate(&text, 20));
+    let cut_in_middle = cli.file("middle.jsonl", truncate(&text, 20));
     let no_newline = cli.file("no_newline.jsonl", truncate(&text, 1));
     let header = cli.file("header.jsonl", &text[..30]);
     let no_events = cli.file("no_events.jsonl", text.split_inclusive('\n').next().expect("a header"));
@@ -139,7 +139,7 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     let mut bytes = text.clone().into_bytes();
     bytes.extend_from_slice(b"{\"node\":\"\xc3");
     let invalid_byte = cli.file("letter.jsonl", bytes);
-    let CliOutput { code, err, out } = cli.run(&["check", &middle]);
+    let CliOutput { code, err, out } = cli.run(&["check", &cut_in_middle]);
     assert_eq!(code, 3);
     assert!(
         err.contains(&format!("middle.jsonl: line {lines} is cut off, so the trace is truncated")),
@@ -156,9 +156,9 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     let CliOutput { code, out, .. } = cli.run(&["check", &failing]);
     assert_eq!(code, 1, "a truncated trace can still fail");
     assert!(out.contains("s2 voted twice"), "{out}");
-    assert_eq!(cli.run(&["log", &middle]).code, 3);
-    let broken_later = broken.replacen("RunEnd", "RunEmd", 1);
-    let later = cli.file("later.jsonl", broken_later);
+    assert_eq!(cli.run(&["log", &cut_in_middle]).code, 3);
+    let broken_at_end = broken.replacen("RunEnd", "RunEmd", 1);
+    let later = cli.file("later.jsonl", broken_at_end);
     assert_eq!(cli.run(&["check", &later]).code, 1, "a violation before the unreadable line counts");
 }
 
@@ -184,8 +184,8 @@ fn log_hides_heartbeats() {
     assert!(cli.run(&["log", "--all", &path]).out.contains("← s1 AppendRequest t1"));
     let filtered = cli.run(&["log", "--node", "s2", "--trace", "etrace", &path]).out;
     assert_eq!(filtered, "  seconds s2\n   0.0100 votes for s1 t1\n");
-    let early = cli.run(&["log", "--to", "0.002", &path]).out;
-    assert_eq!(early.lines().count(), 3, "{early}");
+    let early_log = cli.run(&["log", "--to", "0.002", &path]).out;
+    assert_eq!(early_log.lines().count(), 3, "{early_log}");
     let late = cli.run(&["log", "--from", "0.014", &path]).out;
     assert!(late.contains("LEADER") && !late.contains("won"), "{late}");
     assert!(cli.run(&["log", "--color", "always", &path]).out.contains('\u{1b}'));

@@ -171,18 +171,19 @@ fn clients_appear_as_columns_or_rows() {
     assert!(table.starts_with("  seconds c1               s1               s2"), "{table}");
     let options = ColumnOptions::default();
     let servers: Vec<Node> = vec![s(1).into(), s(2).into()];
-    let mut across = String::new();
+    let mut inline_clients_output = String::new();
     let mut plain = String::new();
     let tables = [
-        (Table::new(servers.clone(), &options).with_clients_across(), &mut across),
+        (Table::new(servers.clone(), &options).with_clients_across(), &mut inline_clients_output),
         (Table::new(servers, &options), &mut plain),
     ];
     for (table, out) in tables {
         script.records.iter().for_each(|record| table.row(record, out));
     }
     assert!(
-        across.contains("   0.0050 c1: invokes c1/1: get x\n   0.0060 c1: → s2 Request c1/1\n"),
-        "{across}"
+        inline_clients_output
+            .contains("   0.0050 c1: invokes c1/1: get x\n   0.0060 c1: → s2 Request c1/1\n"),
+        "{inline_clients_output}"
     );
     assert!(!plain.contains("c1: ") && plain.contains("received get c1/1"), "{plain}");
 }
@@ -200,8 +201,8 @@ fn columns_fit_the_width() {
         for width in [80, 100, 200] {
             let options = ColumnOptions { width, notes: BTreeMap::clone(&notes), ..ColumnOptions::default() };
             let text = columns(&refs(&script), &options);
-            let widest = text.lines().map(|line| line.chars().count()).max().unwrap_or(0);
-            assert!(widest <= width, "{servers} servers, {widest} > {width}:\n{text}");
+            let max_width = text.lines().map(|line| line.chars().count()).max().unwrap_or(0);
+            assert!(max_width <= width, "{servers} servers, {max_width} > {width}:\n{text}");
         }
         for width in 0..30 {
             let options = ColumnOptions { width, notes: BTreeMap::clone(&notes), ..ColumnOptions::default() };

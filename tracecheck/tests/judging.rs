@@ -19,8 +19,9 @@ fn rules_can_be_selected() {
     assert_eq!(error.to_string(), "unknown rule `E33`; did you mean E3?");
     let error = Judge::with_rules(&script.header, &["nonsense"]).err().expect("the rule does not exist");
     assert_eq!(error.to_string(), "unknown rule `nonsense`; run `tracecheck rules` to list all rules");
-    let all_but_one = Judge::new(&script.header).without("E3").without("no such rule").finish(End::Complete);
-    assert_eq!(all_but_one.iter().count(), rules().len() - 1);
+    let verdicts_without_e3 =
+        Judge::new(&script.header).without("E3").without("no such rule").finish(End::Complete);
+    assert_eq!(verdicts_without_e3.iter().count(), rules().len() - 1);
 }
 
 #[test]
@@ -105,9 +106,9 @@ fn gaps_make_every_rule_unknown() {
 #[test]
 fn arbitrary_input_does_not_panic() {
     let mut state = 7_u64;
-    let mut random = move |below: usize| {
+    let mut random = move |bound: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) as usize % below.max(1)
+        (state >> 33) as usize % bound.max(1)
     };
     let pieces =
         ["18446744073709551615", "0", "4294967295", "\"s255\"", "null", "-1", "{", "}", "\n", "é", "[]"];

@@ -58,7 +58,7 @@ fn files_of_one_run_are_judged_together() {
 #[test]
 fn violations_are_reported_with_their_file() {
     let cli = Cli::new();
-    let files = split(&cli, &Script::led().write(1, &[(1, 1, 0)]).commit(1, 1, &[(1, 1, 0)]).end());
+    let files = split(&cli, &Script::with_leader().write(1, &[(1, 1, 0)]).commit(1, 1, &[(1, 1, 0)]).end());
     let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 1);
     assert!(out.contains("s1-1.jsonl, line 12:\nL3 s1 committed entry 1"), "{out}");
@@ -145,7 +145,7 @@ fn several_files_produce_one_page() {
 #[test]
 fn unrecorded_writes_on_disk_are_not_violations() {
     let cli = Cli::new();
-    let mut script = Script::started(3).real();
+    let mut script = Script::started(3).with_real_disks();
     script.write(2, &[(1, 1, 11)]).sync(2).new_incarnation(s(2)).log(2, 2, 1).start(2);
     let script = script.restored(2, (0, None), (0, 0), &[(1, 1, 11), (2, 1, 12)]).end();
     assert_eq!(

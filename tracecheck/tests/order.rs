@@ -48,17 +48,17 @@ fn clocks_agree_with_reachability() {
     for case in all() {
         let records = &case.script.records;
         let order = order_of(&case.script);
-        let regular = records.iter().all(|record| {
+        let is_complete = records.iter().all(|record| {
             let missing = record.cause.is_some_and(|cause| !order.contains(cause));
             !missing && record.at.node != Node::Run
         });
-        if !regular || case.rule == "T1" || case.rule == "T2" {
+        if !is_complete || case.rule == "T1" || case.rule == "T2" {
             continue;
         }
         for (index, record) in records.iter().enumerate() {
-            let mut past: Vec<&Record> = vec![record];
+            let mut causal_past: Vec<&Record> = vec![record];
             let mut reached = vec![];
-            while let Some(record) = past.pop() {
+            while let Some(record) = causal_past.pop() {
                 let before = |other: &&Record| {
                     record.cause == Some(other.at)
                         || (other.at.node == record.at.node && other.at < record.at)
@@ -66,7 +66,7 @@ fn clocks_agree_with_reachability() {
                 for other in records[..index].iter().filter(before) {
                     if !reached.contains(&other.at) {
                         reached.push(other.at);
-                        past.push(other);
+                        causal_past.push(other);
                     }
                 }
             }

@@ -94,8 +94,8 @@ fn failing_traces_violate_only_their_own_rule() {
 /// A trace that passes one rule does not violate any other rule.
 #[test]
 fn passing_traces_violate_no_rule() {
-    let passes = |case: &Case| matches!(case.expect, Expect::Pass(_) | Expect::Vacuous);
-    for Case { rule, name, script, .. } in all().into_iter().filter(passes) {
+    let should_pass = |case: &Case| matches!(case.expect, Expect::Pass(_) | Expect::Vacuous);
+    for Case { rule, name, script, .. } in all().into_iter().filter(should_pass) {
         let failed: Vec<String> = judge_file(&script).failed().map(ToString::to_string).collect();
         assert!(failed.is_empty(), "{rule}, {name}: {failed:?}");
     }
@@ -106,7 +106,7 @@ fn passing_traces_violate_no_rule() {
 fn violations_are_returned_as_soon_as_they_are_complete() {
     // These rules can only be decided at the end: T1 counts all records, T2 waits for late causes, E8 for the end of
     // the step, K2 for the client to stop, and K6 for the whole history.
-    let at_the_end = ["T1", "T2", "E8", "K2", "K6"];
+    let end_of_run_rules = ["T1", "T2", "E8", "K2", "K6"];
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let mut judge = Judge::with_rules(&script.header, &[rule]).expect("the rule exists");
         let violation = script
@@ -116,10 +116,13 @@ fn violations_are_returned_as_soon_as_they_are_complete() {
         match violation {
             Some((at, violation)) => {
                 let last = violation.witnesses.last().map(|witness| witness.at);
-                assert!(last == Some(at) || at_the_end.contains(&rule), "{rule}, {name}: {at} {last:?}");
+                assert!(
+                    last == Some(at) || end_of_run_rules.contains(&rule),
+                    "{rule}, {name}: {at} {last:?}"
+                );
             }
             None => assert!(
-                at_the_end.contains(&rule),
+                end_of_run_rules.contains(&rule),
                 "{rule}, {name}: the violation is returned only at the end"
             ),
         }

@@ -221,7 +221,7 @@ fn every_action_survives_a_round_trip() {
 
 #[test]
 fn headers_survive_a_round_trip() {
-    for script in [Script::of(3), Script::of(5).real().scripted(2)] {
+    for script in [Script::of(3), Script::of(5).with_real_disks().scripted(2)] {
         let text = script.text();
         assert_eq!(read_line(&text, true), Ok(Line::Header(script.header)));
     }

@@ -64,7 +64,7 @@ pub enum ClusterError {
 /// Connections to the servers of a cluster. Use it inside a `LocalSet`.
 pub struct Cluster {
     pub(crate) options: Options,
-    pub(crate) turns: Rotation,
+    pub(crate) rotation: Rotation,
 }
 
 /// Returns a user-facing description of a failed call.
@@ -95,12 +95,12 @@ impl Cluster {
             );
             (address, NodeRpcClient::from(end))
         });
-        Cluster { turns: Rotation::new(nodes.collect()), options }
+        Cluster { rotation: Rotation::new(nodes.collect()), options }
     }
 
     /// The configured servers, by address.
     pub fn nodes(&self) -> &[(String, NodeClient)] {
-        &self.turns.nodes
+        &self.rotation.nodes
     }
 
     /// Sends an idempotent request to each server in turn and yields each response with the server's address. A server
@@ -109,7 +109,7 @@ impl Cluster {
         &'a self,
         request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
     ) -> impl Stream<Item = (&'a str, Result<T, RpcError>)> + Unpin {
-        self.turns.ask(request)
+        self.rotation.ask(request)
     }
 
     /// Sends an idempotent request to each server in turn until one responds.
@@ -172,17 +172,17 @@ impl Cluster {
             let mut reason = NodeError::NoLeader;
             // Servers that did not respond last time are tried last.
             let mut nodes: Vec<_> = self.nodes().iter().collect();
-            nodes.sort_by_key(|(address, _)| self.turns.is_unresponsive(address));
+            nodes.sort_by_key(|(address, _)| self.rotation.is_unresponsive(address));
             for (address, node) in nodes {
                 // It may close the connection while the request is on its way.
-                if self.turns.is_stopping(address) {
+                if self.rotation.is_stopping(address) {
                     reason = NodeError::Stopping;
                     continue;
                 }
                 match timeout(until.saturating_duration_since(Instant::now()), request(node)).await {
                     Ok(Ok(Ok(answer))) => return Ok(answer),
                     Ok(Ok(Err(NodeError::Stopping))) => {
-                        self.turns.mark_stopping(address);
+                        self.rotation.mark_stopping(address);
                         reason = NodeError::Stopping;
                     }
                     Ok(Ok(Err(error @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed)))) => {
@@ -286,7 +286,7 @@ impl Cluster {
         // The client tries the servers in order, so put the one that just responded first.
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, address)| {
-            (**server != status.server, self.turns.is_unresponsive(address))
+            (**server != status.server, self.rotation.is_unresponsive(address))
         });
         Ok(self.client_for(&status, lease, members, timeouts)?)
     }

@@ -137,7 +137,7 @@ impl Handshake {
         let extension = self.extension.clone();
         Box::pin(async move {
             let (stream, reply) = call(socket, &hello, &extension, tls.as_ref()).await?;
-            check(&reply.answer.map_err(denied)?).map_err(denied)?;
+            check(&reply.answer.map_err(permission_denied_error)?).map_err(permission_denied_error)?;
             Ok(stream)
         })
     }
@@ -199,7 +199,7 @@ pub async fn call_with_certificate(
     Ok((stream, reply, certificate))
 }
 
-fn denied(reason: String) -> io::Error {
+fn permission_denied_error(reason: String) -> io::Error {
     io::Error::new(ErrorKind::PermissionDenied, reason)
 }
 
@@ -208,7 +208,7 @@ fn denied(reason: String) -> io::Error {
 /// # Errors
 /// Returns an error if the connection breaks or the server rejects the client.
 pub async fn say_hello(stream: &mut (impl Stream + ?Sized), hello: &Hello) -> io::Result<Welcome> {
-    exchange(stream, hello, &[]).await?.answer.map_err(denied)
+    exchange(stream, hello, &[]).await?.answer.map_err(permission_denied_error)
 }
 
 /// Sends a hello with an extension and waits for the response.

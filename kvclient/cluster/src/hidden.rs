@@ -10,7 +10,7 @@ const PAGE_SIZE: u64 = 8;
 #[derive(Clone, Debug)]
 pub struct HiddenPairs {
     /// The keys that have not been read yet, or `None` when the scan is complete.
-    rest: Option<Keys>,
+    remaining_keys: Option<Keys>,
 }
 
 impl HiddenPairs {
@@ -18,12 +18,12 @@ impl HiddenPairs {
     pub fn with_prefix(prefix: impl AsRef<[u8]>) -> HiddenPairs {
         let prefix = prefix.as_ref();
         let keys = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
-        HiddenPairs { rest: Some(keys) }
+        HiddenPairs { remaining_keys: Some(keys) }
     }
 
     /// Returns the next read to perform, or `None` when the scan is complete.
     pub fn next_read(&self) -> Option<Read> {
-        self.rest.clone().map(|rest| Read { limit: Some(PAGE_SIZE), ..Read::of(rest) })
+        self.remaining_keys.clone().map(|rest| Read { limit: Some(PAGE_SIZE), ..Read::of(rest) })
     }
 
     /// Returns a read that counts the remaining keys.
@@ -34,7 +34,7 @@ impl HiddenPairs {
     /// Advances the scan past the result of a read and returns the hidden pairs in that result.
     pub fn advance(&mut self, result: ReadResult) -> Vec<Pair> {
         let last = result.pairs.last().filter(|_| result.more).map(|pair| pair.key.clone());
-        self.rest = self.rest.take().zip(last).map(|(rest, last)| {
+        self.remaining_keys = self.remaining_keys.take().zip(last).map(|(rest, last)| {
             let next = Bytes::from([&*last, &[0]].concat());
             match rest {
                 Keys::Range(_, end) => Keys::Range(next, end),

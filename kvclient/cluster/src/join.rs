@@ -100,9 +100,10 @@ impl FromStr for JoinToken {
     fn from_str(text: &str) -> Result<JoinToken, Self::Err> {
         let text: String = text.split_whitespace().collect();
         let bytes = text.strip_prefix(PREFIX).and_then(|rest| URL_SAFE_NO_PAD.decode(rest).ok());
-        let checked = bytes.as_ref().and_then(|bytes| bytes.split_first_chunk());
-        let checked = checked.filter(|(checksum, rest)| crc32fast::hash(rest).to_be_bytes() == **checksum);
-        checked
+        let checksum_and_payload = bytes.as_ref().and_then(|bytes| bytes.split_first_chunk());
+        let checksum_and_payload =
+            checksum_and_payload.filter(|(checksum, rest)| crc32fast::hash(rest).to_be_bytes() == **checksum);
+        checksum_and_payload
             .and_then(|(_, rest)| decode(rest).ok())
             .ok_or("the join token is incomplete or mistyped. Copy the whole output of `kv cluster token`")
     }
@@ -124,8 +125,8 @@ mod tests {
             let (start, end) = text.split_at(random.random_range(0..text.len()));
             assert_eq!(format!(" {start}\r\n{end}\n").parse(), Ok(token));
             let other = if end.starts_with('A') { 'B' } else { 'A' };
-            for damaged in [start.to_owned(), format!("{start}{other}{}", &end[1..])] {
-                assert!(damaged.parse::<JoinToken>().is_err(), "{damaged}");
+            for damaged_token in [start.to_owned(), format!("{start}{other}{}", &end[1..])] {
+                assert!(damaged_token.parse::<JoinToken>().is_err(), "{damaged_token}");
             }
         }
     }

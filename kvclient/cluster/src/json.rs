@@ -366,8 +366,9 @@ mod tests {
                 "else":[{"get":{"key":"a","revision":4}}]}"#,
         );
         let txn = txn.expect("a valid transaction");
-        let absent = Compare { keys: Keys::One("a".into()), is: Relation::Equal, to: Operand::Version(0) };
-        assert_eq!(txn.compare[0], absent);
+        let key_is_absent =
+            Compare { keys: Keys::One("a".into()), is: Relation::Equal, to: Operand::Version(0) };
+        assert_eq!(txn.compare[0], key_is_absent);
         assert_eq!(txn.compare[1].keys, Keys::Range("b/".into(), "b0".into()));
         let put =
             Put { key: "a".into(), value: Some([255].as_slice().into()), lease: Some(31), previous: false };

@@ -71,16 +71,16 @@ async fn wait_for_turn(
     position: &QueuePosition,
 ) -> Result<(), Failure> {
     let end = timeout.map(|timeout| (timeout, Instant::now() + timeout));
-    let mut reported = false;
+    let mut has_reported = false;
     // Check in a single read that this client's key still exists and is first in the queue.
-    let own_and_previous = Read {
+    let read_own_and_previous = Read {
         created: (None, Some(position.created)),
         order: Some((Field::Created, true)),
         limit: Some(2),
         ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
     loop {
-        let read = read_pairs(client, &own_and_previous);
+        let read = read_pairs(client, &read_own_and_previous);
         let (pairs, revision) = match end {
             None => read.await?,
             // Even with a short timeout, allow time for a response: only the servers know who holds the lock.
@@ -93,7 +93,7 @@ async fn wait_for_turn(
         };
         let mut pairs = pairs.into_iter();
         if !pairs.next().is_some_and(|pair| position.is_held_by(&pair)) {
-            return Err(left_queue(subject, position));
+            return Err(left_queue_error(subject, position));
         }
         let Some(last) = pairs.next() else { return Ok(()) };
         let key = String::from_utf8_lossy(&last.key).into_owned();
@@ -104,7 +104,7 @@ async fn wait_for_turn(
                 humantime::format_duration(timeout)
             )));
         }
-        if !replace(&mut reported, true) {
+        if !replace(&mut has_reported, true) {
             (client.notify)(&format!(
                 "waiting for {subject}; the next client ahead in the queue has key {key:?}"
             ));
@@ -123,7 +123,7 @@ async fn wait_for_turn(
     }
 }
 
-fn left_queue(subject: &str, position: &QueuePosition) -> Failure {
+fn left_queue_error(subject: &str, position: &QueuePosition) -> Failure {
     let key = String::from_utf8_lossy(&position.key);
     Failure::No(format!(
         "stopped waiting for {subject}: this client's key {key:?} was deleted, or its lease has expired. Run \

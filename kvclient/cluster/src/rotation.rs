@@ -56,7 +56,7 @@ impl Rotation {
     }
 
     /// Tries the server at this address last, until it responds again.
-    pub(crate) fn try_last(&self, address: &str) {
+    pub(crate) fn deprioritize(&self, address: &str) {
         let servers = self.nodes.iter().zip(&self.unresponsive);
         servers
             .filter(|((node_address, _), _)| node_address == address)
@@ -80,7 +80,7 @@ impl Rotation {
             async move {
                 // This cannot fail, because the sender is captured here.
                 let _ = turn_receiver.wait_for(|now| *now >= index).await;
-                let silence = async {
+                let until_unresponsive = async {
                     while is_worth_waiting_for(node).await {}
                     is_unresponsive.set(true);
                     advance_turn();
@@ -88,7 +88,7 @@ impl Rotation {
                 };
                 let answer = portable_tokio::select! {
                     answer = request(node) => answer,
-                    answer = silence => answer,
+                    answer = until_unresponsive => answer,
                 };
                 is_unresponsive.set(answer.is_err());
                 advance_turn();

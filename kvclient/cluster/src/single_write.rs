@@ -45,17 +45,17 @@ impl Reservation {
 }
 
 /// A handshake that fails unless the server reserves an ID, so that no write is ever sent without one.
-struct Reserving {
+struct ReservingHandshake {
     hello: handshake::Hello,
     extension: Vec<u8>,
     tls: Option<Tls>,
     reservation: Cell<Option<Reservation>>,
 }
 
-impl Connector for Reserving {
+impl Connector for ReservingHandshake {
     fn open(self: Rc<Self>, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let Reserving { hello, extension, tls, reservation } = &*self;
+            let ReservingHandshake { hello, extension, tls, reservation } = &*self;
             let (socket, _) = system::connect(&address).await?;
             let (stream, reply) = handshake::call(socket, hello, extension, tls.as_ref()).await?;
             let received = reply.extension.strip_prefix(MAGIC).and_then(|rest| decode(rest).ok());
@@ -84,10 +84,10 @@ impl Cluster {
         let options = &self.options;
         let addresses = self.nodes().iter().map(|(address, _)| address);
         let address = addresses
-            .min_by_key(|address| self.turns.is_unresponsive(address))
+            .min_by_key(|address| self.rotation.is_unresponsive(address))
             .ok_or(ClusterError::NoAddress)?;
         let extension = ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
-        let reserving = Rc::new(Reserving {
+        let handshake = Rc::new(ReservingHandshake {
             hello: client_hello(Node::Client(0), Purpose::Node, options),
             extension: encode(&extension),
             tls: options.tls.clone(),
@@ -96,13 +96,13 @@ impl Cluster {
         // As long as any other request waits before it turns to the next server.
         let connect_timeout = 2 * STATUS_TIMEOUT;
         let limits = tcp::Options { connect_timeout, call_timeout: timeouts.attempt, ..tcp_options(options) };
-        let connection = Connection::through(address, limits, reserving.clone());
+        let connection = Connection::through(address, limits, handshake.clone());
         let node = NodeRpcClient::from(End::over_tcp(Node::Client(0), Rc::new(|| None), connection));
         let response = node.operate_reserved(context(), call.clone()).await;
         if !matches!(response, Ok(Response::Done(_))) {
-            self.turns.try_last(address);
+            self.rotation.deprioritize(address);
         }
-        let Some(reservation) = reserving.reservation.take() else {
+        let Some(reservation) = handshake.reservation.take() else {
             let reason = response.err().iter().map(describe_rpc_error).collect();
             return Err(ClusterError::NoAnswer(vec![(address.clone(), reason)]));
         };

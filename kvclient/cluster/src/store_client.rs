@@ -83,7 +83,7 @@ impl StoreClient {
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        Ok(self.ask_with_retries(request, usize::MAX).await?.expect("retry rounds are unlimited"))
+        Ok(self.request_with_retries(request, usize::MAX).await?.expect("retry rounds are unlimited"))
     }
 
     /// Like [`ask`](Self::ask), for calls that older servers do not support. Those servers close the connection
@@ -93,12 +93,12 @@ impl StoreClient {
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<Option<T>, Failure> {
         // A restarting server also closes the connection, but it would not do so in two separate rounds.
-        self.ask_with_retries(request, 2).await
+        self.request_with_retries(request, 2).await
     }
 
     /// Retries the request until a server executes it, or until `max_closed_rounds` rounds have failed because servers
     /// closed the connection.
-    async fn ask_with_retries<T>(
+    async fn request_with_retries<T>(
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
         max_closed_rounds: usize,

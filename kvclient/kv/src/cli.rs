@@ -293,7 +293,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             Requester::new(servers, Options { credentials: Some(fallback.ok_or(refusal)?), ..options });
         requester.check_login().await?;
     }
-    let explains_itself = matches!(command, Command::Status { .. });
+    let is_status_command = matches!(command, Command::Status { .. });
     let result = match command {
         Command::Cluster(command) => match command {
             ClusterCommand::Join { server, address, instead_of } => {
@@ -324,7 +324,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         command => run_store_command(&requester, command, consistency, timeout).await,
     };
     match result {
-        Err(Failure::Cluster(reason)) if !explains_itself => {
+        Err(Failure::Cluster(reason)) if !is_status_command => {
             // The protocol for plain writes cannot report that a login is required.
             let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, requester.check_login());
             let (login, reason) = tokio::join!(login, status::explain(&requester, reason));

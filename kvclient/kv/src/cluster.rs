@@ -37,7 +37,7 @@ pub(crate) async fn join(
     match replaced {
         Some(replaced) => print(&format!(
             "added {server} and removed {replaced}\n{}",
-            rotation::advice_on_removal(requester, replaced).await
+            rotation::removal_advice(requester, replaced).await
         )),
         None => print(&format!("added {server}\n")),
     }
@@ -46,8 +46,9 @@ pub(crate) async fn join(
 pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Failure> {
     let token =
         requester.ask_if_supported(async |node| node.join_token(context(), ttl.as_secs()).await).await?;
-    let too_old = "cannot create a join token: the servers run an earlier version. Upgrade all of them";
-    print(&(token.ok_or_else(|| Failure::Cluster(too_old.to_owned()))?.to_text() + "\n"))?;
+    let upgrade_message =
+        "cannot create a join token: the servers run an earlier version. Upgrade all of them";
+    print(&(token.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))?.to_text() + "\n"))?;
     if std::io::stdout().is_terminal() {
         let ttl = humantime::format_duration(ttl);
         let address = &requester.cluster.nodes()[0].0;
@@ -59,7 +60,7 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
 }
 
 pub(crate) async fn leave(requester: &Requester, server: Server) -> Result<(), Failure> {
-    let advice = rotation::advice_on_removal(requester, server).await;
+    let advice = rotation::removal_advice(requester, server).await;
     change_membership(requester, async |node| node.leave(context(), server).await).await?;
     print(&format!("removed {server}. Stop it and delete its data\n{advice}"))
 }
@@ -125,7 +126,7 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
     if as_json {
         return json(&status.members);
     }
-    let titles = ["SERVER", "ROLE", "LAG", "LAST SEEN", "ADDRESS"].map(str::to_owned).to_vec();
+    let headers = ["SERVER", "ROLE", "LAG", "LAST SEEN", "ADDRESS"].map(str::to_owned).to_vec();
     let row = |member: &Member| {
         let role = match member.votes {
             true if member.server == status.server => "leader",
@@ -142,7 +143,7 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
             escape_line(&member.address),
         ]
     };
-    print(&table(&std::iter::once(titles).chain(status.members.iter().map(row)).collect::<Vec<_>>()))
+    print(&table(&std::iter::once(headers).chain(status.members.iter().map(row)).collect::<Vec<_>>()))
 }
 
 pub(crate) async fn may_stop(requester: &Requester, server: Server, wait: bool) -> Result<(), Failure> {

@@ -108,7 +108,7 @@ impl Running {
     }
 
     /// Postpones the deadline at which the command is terminated.
-    pub(crate) fn renewed(&self, remaining: Duration) {
+    pub(crate) fn extend_deadline(&self, remaining: Duration) {
         self.send_to_guard(&GuardMessage::Renewed(remaining));
     }
 
@@ -118,7 +118,7 @@ impl Running {
     }
 
     /// Waits until the command and all its processes have exited. Returns its exit code.
-    pub(crate) async fn ended(&self) -> i32 {
+    pub(crate) async fn wait_for_exit(&self) -> i32 {
         let mut exit_code = self.exit_code.clone();
         // This fails only if the waiting thread has panicked.
         exit_code.wait_for(Option::is_some).await.ok().and_then(|code| *code).unwrap_or(1)
@@ -206,7 +206,7 @@ fn listen(messages: File) -> Receiver<GuardMessage> {
 
 /// Returns when all descendants have exited, either on their own or because the command has finished or the lock was
 /// lost.
-fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, grace_lost: Duration) {
+fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, lock_loss_grace: Duration) {
     let mut lost_at = None;
     let mut kill_at = None;
     while children.reap() && kill_at.is_none_or(|at| Instant::now() < at) {
@@ -221,7 +221,7 @@ fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, grace_l
             Ok(GuardMessage::Run { .. }) | Err(RecvTimeoutError::Timeout) => {}
         }
         if lost_at.is_some_and(|at| Instant::now() >= at) {
-            grace = Some(grace_lost);
+            grace = Some(lock_loss_grace);
         }
         if let Some(grace) = grace {
             let at = Instant::now() + grace;

@@ -35,9 +35,9 @@ pub(crate) async fn run(
         .map_err(|error| Failure::Usage(format!("cannot run `{}`: {error}", command[0].escape_debug())))?;
     let mut is_ending = false;
     loop {
-        running.renewed(lease.time_left());
+        running.extend_deadline(lease.time_left());
         tokio::select! {
-            code = running.ended() => return Ok(Some(code)),
+            code = running.wait_for_exit() => return Ok(Some(code)),
             () = lease.renewed() => {}
             () = stop.requested(), if !is_ending => {
                 is_ending = true;

@@ -23,7 +23,7 @@ pub(crate) struct Identity {
     pub(crate) fallback: Option<Credentials>,
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_var(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
@@ -31,14 +31,14 @@ fn variable(name: &str) -> Option<String> {
 pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Identity, Failure> {
     let has_certificate =
         |name: &str| folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists());
-    let token = variable("KV_TOKEN").filter(|_| user.is_none());
-    let user = user.or_else(|| variable("KV_USER"));
+    let token = env_var("KV_TOKEN").filter(|_| user.is_none());
+    let user = user.or_else(|| env_var("KV_USER"));
     let password = |name: &str, password| Some(Credentials::Password(name.to_owned(), Secret(password)));
     let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(name));
     let credentials = match (token, user.as_deref()) {
         (Some(token), _) => Some(Credentials::Token(Secret(token.trim().to_owned()))),
         (None, None) => None,
-        (None, Some(user)) => match (user.split_once(':'), variable("KV_PASSWORD")) {
+        (None, Some(user)) => match (user.split_once(':'), env_var("KV_PASSWORD")) {
             (_, None) if has_certificate(user) => {
                 certificate = Some(user);
                 None
@@ -62,7 +62,7 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
         )));
     }
     let tls = folder.map(open).transpose().map_err(|error| Failure::Usage(error.to_string()))?;
-    let fallback = user.as_deref().filter(|user| user.contains(':')).zip(variable("KV_PASSWORD"));
+    let fallback = user.as_deref().filter(|user| user.contains(':')).zip(env_var("KV_PASSWORD"));
     Ok(Identity { tls, credentials, fallback: fallback.and_then(|(user, secret)| password(user, secret)) })
 }
 
@@ -73,8 +73,8 @@ fn prompt(text: &str) -> Result<String, Failure> {
             "cannot ask for a password: there is no terminal. Set KV_PASSWORD".to_owned(),
         ));
     }
-    let typed = terminal.write_str(text).and_then(|()| terminal.read_secure_line());
-    typed.map_err(|error| Failure::Usage(format!("cannot read the password: {error}. Set KV_PASSWORD")))
+    let input = terminal.write_str(text).and_then(|()| terminal.read_secure_line());
+    input.map_err(|error| Failure::Usage(format!("cannot read the password: {error}. Set KV_PASSWORD")))
 }
 
 /// Asks for a new password twice, or reads it from the first line of standard input if that is not a terminal.

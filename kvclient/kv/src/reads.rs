@@ -43,8 +43,8 @@ impl Requester {
             return Ok((value, stored.how));
         }
         let result = self.find_in_store(&Read::of(Keys::One(key.clone())), consistency).await?;
-        let exact = result.map(|result| result.pairs.into_iter().next().map(|pair| pair.value));
-        Ok((exact.unwrap_or(value), stored.how))
+        let exact_value = result.map(|result| result.pairs.into_iter().next().map(|pair| pair.value));
+        Ok((exact_value.unwrap_or(value), stored.how))
     }
 
     /// Reads from the store. Returns `None` if the cluster has not migrated to it.
@@ -104,7 +104,7 @@ enum NextRequest {
     PairsAt(Option<Bytes>, Revision),
     /// The next page of text pairs from older servers, which can list only text. Holds the number of keys so far and
     /// the last key.
-    Texts(u64, Option<String>),
+    TextPairs(u64, Option<String>),
     /// The pairs that older servers omit from their listing.
     Hidden(HiddenPairs),
     End,
@@ -124,7 +124,7 @@ impl<'a> Pages<'a> {
             let page = match std::mem::replace(&mut self.next, NextRequest::End) {
                 NextRequest::Pairs(after) => self.fetch_pairs(after).await?,
                 NextRequest::PairsAt(after, revision) => Some(self.fetch_pairs_at(after, revision).await?),
-                NextRequest::Texts(count, after) => Some(self.fetch_text_pairs(count, after).await?),
+                NextRequest::TextPairs(count, after) => Some(self.fetch_text_pairs(count, after).await?),
                 NextRequest::Hidden(pairs) => self.fetch_hidden_pairs(pairs).await?,
                 NextRequest::End => return Ok(None),
             };
@@ -145,7 +145,7 @@ impl<'a> Pages<'a> {
             Some(_) => Some(self.requester.ask(request).await?),
         };
         self.next = match &page {
-            None => NextRequest::Texts(0, None),
+            None => NextRequest::TextPairs(0, None),
             Some(page) => match page.pairs.last() {
                 Some(last) if page.more => NextRequest::Pairs(Some(last.key.clone())),
                 _ => NextRequest::End,
@@ -161,13 +161,13 @@ impl<'a> Pages<'a> {
         let prefix = self.prefix;
         let request =
             async |node: &NodeClient| node.pairs_at(context(), prefix.clone(), after.clone(), revision).await;
-        let too_old =
+        let upgrade_message =
             "cannot list an earlier revision: the servers run an earlier version. Upgrade one of them";
         let page = self
             .requester
             .ask_if_supported(request)
             .await?
-            .ok_or_else(|| Failure::Cluster(too_old.to_owned()))?;
+            .ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))?;
         let page = page.map_err(Failure::from)?;
         if let Some(last) = page.pairs.last().filter(|_| page.more) {
             self.next = NextRequest::PairsAt(Some(last.key.clone()), revision);
@@ -184,7 +184,7 @@ impl<'a> Pages<'a> {
         let page = self.requester.ask(list).await?;
         let count = count + page.keys.len() as u64;
         self.next = match page.keys.last_key_value() {
-            Some((last, _)) if page.more => NextRequest::Texts(count, Some(last.clone())),
+            Some((last, _)) if page.more => NextRequest::TextPairs(count, Some(last.clone())),
             _ => {
                 let hidden = HiddenPairs::with_prefix(self.prefix);
                 let total = match hidden.count_read() {

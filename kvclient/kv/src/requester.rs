@@ -37,9 +37,9 @@ impl Requester {
     /// Returns whether a majority of the servers is available. If not, a stale read may miss committed writes.
     pub(crate) async fn has_majority(&self) -> bool {
         // A denial is also confirmed by a majority.
-        let strong =
+        let strong_read =
             async |node: &NodeClient| node.read(context(), "any".to_owned(), Consistency::Strong).await;
-        timeout(ELECTION_TIMEOUT, self.cluster.request(strong))
+        timeout(ELECTION_TIMEOUT, self.cluster.request(strong_read))
             .await
             .is_ok_and(|read| matches!(read, Ok(Ok(_) | Err(NodeError::Auth(_)))))
     }

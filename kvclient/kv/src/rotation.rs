@@ -15,8 +15,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 async fn send(requester: &Requester, request: RotationRequest) -> Result<RotationStatus, Failure> {
     let status = requester.ask_if_supported(async |node| node.rotation(context(), request).await).await?;
-    let too_old = "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
-    status.ok_or_else(|| Failure::Cluster(too_old.to_owned()))
+    let upgrade_message = "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
+    status.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))
 }
 
 fn join_names<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
@@ -75,7 +75,7 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
 }
 
 /// Returns a line that says what else it takes to lock this server out; empty if its removal is enough.
-pub(crate) async fn advice_on_removal(requester: &Requester, server: Server) -> String {
+pub(crate) async fn removal_advice(requester: &Requester, server: Server) -> String {
     let status =
         requester.cluster.request(async |node| node.rotation(context(), RotationRequest::Status).await);
     if requester.options.tls.is_some()

@@ -15,9 +15,9 @@ const DEFAULT_ADDRESSES: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0
 
 /// Returns the server addresses from the command line, from KV_SERVERS, or from the development cluster running in this
 /// directory or one of its parents.
-pub(crate) fn find(specified: Option<String>) -> Result<Vec<String>, Failure> {
-    if let Some(specified) = specified.or_else(|| env::var("KV_SERVERS").ok()) {
-        return parse_addresses(&specified);
+pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Failure> {
+    if let Some(explicit_servers) = explicit_servers.or_else(|| env::var("KV_SERVERS").ok()) {
+        return parse_addresses(&explicit_servers);
     }
     let addresses = dev_servers()
         .map_or_else(|| Ok(DEFAULT_ADDRESSES.map(str::to_owned).to_vec()), |list| parse_addresses(&list))?;
@@ -65,9 +65,9 @@ fn dev_servers() -> Option<String> {
 }
 
 /// Returns the certificates of a server that runs here and manages them itself, if [`find`] would choose that server.
-pub(crate) fn local_certificates(specified: Option<&str>) -> Option<PathBuf> {
+pub(crate) fn local_certificates(explicit_servers: Option<&str>) -> Option<PathBuf> {
     let folder = servers_file()
-        .filter(|_| specified.is_none() && env::var_os("KV_SERVERS").is_none())?
+        .filter(|_| explicit_servers.is_none() && env::var_os("KV_SERVERS").is_none())?
         .with_file_name("tls");
     let address = fs::read_to_string(folder.with_file_name("servers")).ok()?;
     // `kvserver dev` may have used this directory since.

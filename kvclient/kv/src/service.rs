@@ -69,12 +69,15 @@ pub(crate) struct Addresses {
     addresses: Vec<String>,
 }
 
-fn not_registered(name: &str, address: &str) -> Failure {
+fn not_registered_error(name: &str, address: &str) -> Failure {
     Failure::No(services::not_registered_message(name, address))
 }
 
 /// Returns the registered addresses of one service, or of all services, and the revision of the read.
-async fn registered(requester: &Requester, name: Option<&str>) -> Result<(Revision, Vec<Pair>), Failure> {
+async fn read_registrations(
+    requester: &Requester,
+    name: Option<&str>,
+) -> Result<(Revision, Vec<Pair>), Failure> {
     let answer = requester.find(&Read::of(keys(name)), Consistency::Strong).await?;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     Ok((answer.revision, result.pairs))
@@ -93,12 +96,12 @@ async fn register(
 }
 
 async fn renew(requester: &Requester, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
-    let (_, pairs) = registered(requester, Some(name)).await?;
+    let (_, pairs) = read_registrations(requester, Some(name)).await?;
     let mut leases = Vec::new();
     for address in addresses {
         let key = key(name, address);
         let pair = pairs.iter().find(|pair| *pair.key == *key.as_bytes());
-        leases.push((address, pair.ok_or_else(|| not_registered(name, address))?.lease));
+        leases.push((address, pair.ok_or_else(|| not_registered_error(name, address))?.lease));
     }
     let ids: Vec<LeaseId> =
         leases.iter().map(|(_, lease)| *lease).collect::<BTreeSet<_>>().into_iter().collect();
@@ -106,7 +109,7 @@ async fn renew(requester: &Requester, Addresses { name, addresses }: &Addresses)
     for (address, lease) in leases {
         let left = ids.iter().zip(&seconds).find(|(id, _)| **id == lease).map_or(0, |(_, left)| *left);
         if left == 0 {
-            return Err(not_registered(name, address));
+            return Err(not_registered_error(name, address));
         }
     }
     print(&format!("{} s\n", seconds.iter().min().copied().unwrap_or_default()))
@@ -123,7 +126,7 @@ async fn deregister(requester: &Requester, Addresses { name, addresses }: &Addre
 }
 
 async fn list(requester: &Requester, name: Option<&str>, as_json: bool) -> Result<(), Failure> {
-    let (_, pairs) = registered(requester, name).await?;
+    let (_, pairs) = read_registrations(requester, name).await?;
     for (service, address) in pairs.iter().filter_map(|pair| parse_key(&pair.key)) {
         if as_json {
             print_json(&json!({"name": service, "address": address}))?;
@@ -145,7 +148,7 @@ async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure>
         }
         None => Ok(()),
     };
-    let (revision, pairs) = registered(requester, name).await?;
+    let (revision, pairs) = read_registrations(requester, name).await?;
     pairs.iter().try_for_each(|pair| print_change("up", &pair.key))?;
     let mut from = revision + 1;
     loop {

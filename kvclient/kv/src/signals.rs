@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 pub(crate) struct StopSignal {
     notify: Notify,
     /// Whether a command is running. If so, the command receives Ctrl-C directly and decides how to react.
-    command_runs: AtomicBool,
+    is_command_running: AtomicBool,
 }
 
 impl StopSignal {
@@ -28,11 +28,11 @@ impl StopSignal {
 
     /// Lets the command handle Ctrl-C from now on.
     pub(crate) fn delegate_ctrl_c(&self) {
-        self.command_runs.store(true, Ordering::Relaxed);
+        self.is_command_running.store(true, Ordering::Relaxed);
     }
 
-    fn on_signal(&self, from_keys: bool) {
-        if !(from_keys && self.command_runs.load(Ordering::Relaxed)) {
+    fn on_signal(&self, from_keyboard: bool) {
+        if !(from_keyboard && self.is_command_running.load(Ordering::Relaxed)) {
             self.notify.notify_one();
         }
     }

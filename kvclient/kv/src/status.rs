@@ -83,7 +83,7 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
         .and_then(|report| report.status.as_ref())
         .is_some_and(|status| status.disk.nearly_full);
     let health = cluster_health(&voters);
-    let tolerated = health.tolerance(voters.len()).unwrap_or(0);
+    let tolerated_failures = health.tolerance(voters.len()).unwrap_or(0);
     match leader {
         Some(leader) if running >= majority && full => Err(Failure::Cluster(format!(
             "the cluster is not accepting writes: the leader, {leader}, is almost out of disk space, and no other \
@@ -91,10 +91,10 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
         ))),
         Some(leader) if running >= majority => {
             if !as_json {
-                let tolerance = match tolerated {
+                let tolerance = match tolerated_failures {
                     0 => "but cannot tolerate another server failure".to_owned(),
                     1 => "and tolerates 1 server failure".to_owned(),
-                    tolerated => format!("and tolerates {tolerated} server failures"),
+                    tolerated_failures => format!("and tolerates {tolerated_failures} server failures"),
                 };
                 for (first, second) in &health.conflicts {
                     print(&format!(
@@ -277,7 +277,7 @@ fn unavailable_reason(
 }
 
 fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
-    let titles =
+    let headers =
         ["SERVER", "ROLE", "TERM", "READY", "INDEX", "LAG", "KEYS", "LOG", "DISK FREE", "UP", "ADDRESS"];
     let statuses =
         reports.iter().filter(|report| report.error.is_none()).filter_map(|report| report.status.as_ref());
@@ -312,8 +312,8 @@ fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
             escape_line(&report.address),
         ]
     };
-    let titles = titles.map(str::to_owned).to_vec();
-    std::iter::once(titles).chain(reports.iter().map(row)).collect()
+    let headers = headers.map(str::to_owned).to_vec();
+    std::iter::once(headers).chain(reports.iter().map(row)).collect()
 }
 
 pub(crate) async fn snapshot(requester: &Requester) -> Result<(), Failure> {

@@ -30,8 +30,10 @@ impl Terminal {
             return;
         }
         // Without this, the kernel suspends a background process that changes the terminal settings.
-        let stops = SigSet::from(Signal::SIGTTOU);
-        let Ok(before) = stops.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) else { return };
+        let stop_signals = SigSet::from(Signal::SIGTTOU);
+        let Ok(before) = stop_signals.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) else {
+            return;
+        };
         // If this fails, the terminal is gone and its settings no longer matter.
         let _ = tcsetpgrp(&self.device, self.foreground);
         let _ = tcsetattr(&self.device, SetArg::TCSADRAIN, &self.settings);

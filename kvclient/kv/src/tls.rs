@@ -39,7 +39,7 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
 /// exist.
 pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Result<(), Failure> {
     let mut holders = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
-    let without_hosts: Vec<_> =
+    let names_without_hosts: Vec<_> =
         holders.iter().filter(|holder| holder.hosts.is_empty()).map(|holder| holder.name.clone()).collect();
     holders.iter_mut().for_each(add_loopback_names);
     if !folder.join(format!("{CLIENT_NAME}.pem")).exists() {
@@ -58,12 +58,12 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
          --security-key.\nTo use `kv` with this cluster: kv --tls {folder} status. Do not store ca-key.pem \
          on a server: anyone who has it can create valid certificates."
     );
-    if !without_hosts.is_empty() {
-        let servers: Vec<_> = without_hosts.iter().map(|name| format!("{name}=ADDRESS")).collect();
+    if !names_without_hosts.is_empty() {
+        let servers: Vec<_> = names_without_hosts.iter().map(|name| format!("{name}=ADDRESS")).collect();
         eprintln!(
             "warning: no address given for {}, so https:// works only from localhost. To add an address: kv tls \
              renew {folder} {}",
-            without_hosts.join(", "),
+            names_without_hosts.join(", "),
             servers.join(" ")
         );
     }
@@ -74,16 +74,20 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
 pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     let mut existing = holders(folder)
         .map_err(|error| Failure::Usage(format!("{error}. To create certificates, run `kv tls init`")))?;
-    let specified = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
-    if let Some(new) = specified.iter().find(|holder| existing.iter().all(|old| old.name != holder.name)) {
+    let requested_holders = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
+    if let Some(new) =
+        requested_holders.iter().find(|holder| existing.iter().all(|old| old.name != holder.name))
+    {
         return Err(Failure::Usage(format!(
             "no certificate for {} in {}. To create it, run `kv tls init`",
             new.name,
             folder.display()
         )));
     }
-    existing.retain(|old| specified.is_empty() || specified.iter().any(|holder| holder.name == old.name));
-    for mut new in specified.into_iter().filter(|holder| !holder.hosts.is_empty()) {
+    existing.retain(|old| {
+        requested_holders.is_empty() || requested_holders.iter().any(|holder| holder.name == old.name)
+    });
+    for mut new in requested_holders.into_iter().filter(|holder| !holder.hosts.is_empty()) {
         add_loopback_names(&mut new);
         existing.iter_mut().filter(|old| old.name == new.name).for_each(|old| *old = new.clone());
     }

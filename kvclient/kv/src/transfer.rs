@@ -210,23 +210,23 @@ fn open(path: &Path, format: Option<Format>) -> Result<(String, Box<dyn Read + S
         return Ok(("standard input".to_owned(), Box::new(io::stdin())));
     }
     let name = path.display().to_string();
-    let unreadable = |error: io::Error| Failure::Usage(format!("cannot read {name}: {error}"));
-    let mut file = File::open(path).map_err(unreadable)?;
-    if file.metadata().map_err(unreadable)?.is_file() {
+    let read_error = |error: io::Error| Failure::Usage(format!("cannot read {name}: {error}"));
+    let mut file = File::open(path).map_err(read_error)?;
+    if file.metadata().map_err(read_error)?.is_file() {
         validate(&file, format)
             .map_err(|error| Failure::Usage(format!("{name}: {error}. Nothing was written")))?;
-        file.rewind().map_err(unreadable)?;
+        file.rewind().map_err(read_error)?;
     }
     Ok((name, Box::new(file)))
 }
 
 /// Validates a file.
 fn validate(file: &File, format: Option<Format>) -> Result<(), ReadError<anyhow::Error>> {
-    let fits = |entry| match entry {
+    let validate_entry = |entry| match entry {
         AnyEntry::Text(Entry { key, value }) => validate_pair(key.as_bytes(), value.as_bytes()),
         AnyEntry::Other(key, value) => validate_pair(&key, &value),
     };
-    kv_cluster::transfer::read_all(file, format, fits)
+    kv_cluster::transfer::read_all(file, format, validate_entry)
 }
 
 fn format_key_count(count: u64) -> String {

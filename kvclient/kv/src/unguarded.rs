@@ -29,7 +29,7 @@ impl Running {
         Ok(Running { command: process.spawn()?.into(), kill_at: Cell::default() })
     }
 
-    pub(crate) fn renewed(&self, _: Duration) {}
+    pub(crate) fn extend_deadline(&self, _: Duration) {}
 
     /// Kills the command after a grace period. Ctrl-C in a terminal also reaches the command, so it may exit on its own
     /// first.
@@ -38,7 +38,7 @@ impl Running {
     }
 
     /// Waits until the command has exited. Returns its exit code.
-    pub(crate) async fn ended(&self) -> i32 {
+    pub(crate) async fn wait_for_exit(&self) -> i32 {
         loop {
             if let Ok(Some(status)) = self.command.borrow_mut().try_wait() {
                 return status.code().unwrap_or(1);

@@ -150,8 +150,8 @@ impl From<KeyRange> for Keys {
 
 async fn query(requester: &Requester, request: AuthRequest) -> Result<AuthResponse, Failure> {
     let answer = requester.ask_if_supported(async |node| node.auth(context(), request.clone()).await).await?;
-    let too_old = "cannot manage users: the servers run an earlier version. Upgrade all of them";
-    answer.ok_or_else(|| Failure::Cluster(too_old.to_owned()))
+    let upgrade_message = "cannot manage users: the servers run an earlier version. Upgrade all of them";
+    answer.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))
 }
 
 async fn overview(requester: &Requester) -> Result<Overview, Failure> {

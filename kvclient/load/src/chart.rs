@@ -25,15 +25,20 @@ pub fn draw(report: &Report) -> anyhow::Result<String> {
     let mut svg = String::new();
     let area = SVGBackend::with_string(&mut svg, (900, 560)).into_drawing_area();
     let result = area.fill(&WHITE).and_then(|()| {
-        let (upper, lower) = area.split_vertically(280);
+        let (upper_area, lower_area) = area.split_vertically(280);
         let title = format!("operations per second, {} clients, {}", report.asked.clients, report.asked.mix);
-        chart(&upper, &title, &report.slices, &[("done", BLUE, Slice::per_second), ("failed", RED, failed)])?;
+        chart(
+            &upper_area,
+            &title,
+            &report.slices,
+            &[("done", BLUE, Slice::per_second), ("failed", RED, failure_count)],
+        )?;
         let times: [DataSeries; 3] = [
             ("99%", RED, |slice| slice.latency.p99_ms),
             ("95%", ORANGE, |slice| slice.latency.p95_ms),
             ("median", BLUE, |slice| slice.latency.p50_ms),
         ];
-        chart(&lower, "latency in milliseconds", &report.slices, &times)?;
+        chart(&lower_area, "latency in milliseconds", &report.slices, &times)?;
         area.present()
     });
     drop(area);
@@ -41,7 +46,7 @@ pub fn draw(report: &Report) -> anyhow::Result<String> {
     Ok(svg)
 }
 
-fn failed(slice: &Slice) -> f64 {
+fn failure_count(slice: &Slice) -> f64 {
     slice.failed as f64 / slice.seconds.max(1e-9)
 }
 
@@ -56,14 +61,14 @@ fn chart(
     slices: &[Slice],
     lines: &[DataSeries],
 ) -> Result<(), DrawingAreaErrorKind<io::Error>> {
-    let highest = lines.iter().flat_map(|(_, _, height)| slices.iter().map(height)).fold(0.0, f64::max);
+    let max_value = lines.iter().flat_map(|(_, _, height)| slices.iter().map(height)).fold(0.0, f64::max);
     let width = slices.iter().map(|slice| slice.from + slice.seconds).fold(1.0, f64::max);
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
         .margin(12)
         .x_label_area_size(30)
         .y_label_area_size(70)
-        .build_cartesian_2d(0.0..width, 0.0..(highest * 1.1).max(1e-3))?;
+        .build_cartesian_2d(0.0..width, 0.0..(max_value * 1.1).max(1e-3))?;
     let mut mesh = chart.configure_mesh();
     mesh.x_label_formatter(&label).y_label_formatter(&label);
     mesh.light_line_style(WHITE).x_desc("seconds").draw()?;

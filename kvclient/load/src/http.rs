@@ -34,7 +34,7 @@ pub struct Http {
 pub struct HttpClient {
     http: Http,
     /// The index of the current server.
-    at: usize,
+    server_index: usize,
     connection: Option<TcpStream>,
     buffer: Vec<u8>,
 }
@@ -50,7 +50,7 @@ impl Store for Http {
         for number in clients {
             let mut client = HttpClient {
                 http: self.clone(),
-                at: number % self.servers.len(),
+                server_index: number % self.servers.len(),
                 connection: None,
                 buffer: Vec::new(),
             };
@@ -60,7 +60,7 @@ impl Store for Http {
                     Ok(()) => break,
                     Err(error) => last_error = format!("cannot connect to {}: {error}", client.server()),
                 }
-                client.at += 1;
+                client.server_index += 1;
             }
             anyhow::ensure!(client.connection.is_some(), last_error);
             entries.push(client);
@@ -78,12 +78,12 @@ struct ResponseBody {
 
 impl HttpClient {
     fn server(&self) -> &str {
-        &self.http.servers[self.at % self.http.servers.len()]
+        &self.http.servers[self.server_index % self.http.servers.len()]
     }
 
     async fn open(&mut self) -> io::Result<()> {
-        let connecting = timeout(self.http.timeout, TcpStream::connect(self.server().to_owned()));
-        let stream = connecting.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+        let connect_future = timeout(self.http.timeout, TcpStream::connect(self.server().to_owned()));
+        let stream = connect_future.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
         stream.set_nodelay(true)?;
         self.connection = Some(stream);
         Ok(())
@@ -162,7 +162,7 @@ impl Client for HttpClient {
         if self.connection.is_none()
             && let Err(error) = self.open().await
         {
-            self.at += 1;
+            self.server_index += 1;
             return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));
         }
         self.write(&call);
@@ -173,7 +173,7 @@ impl Client for HttpClient {
             Err(error) => {
                 // Any data still in flight on this connection belongs to an earlier request.
                 self.connection = None;
-                self.at += 1;
+                self.server_index += 1;
                 return Err(OperationError::unknown(format!("no response: {}", error.kind())));
             }
         };
@@ -181,7 +181,7 @@ impl Client for HttpClient {
         if outcome.is_err() {
             // This server may be partitioned, so try the next one.
             self.connection = None;
-            self.at += 1;
+            self.server_index += 1;
         }
         outcome
     }

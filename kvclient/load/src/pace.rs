@@ -18,7 +18,7 @@ pub(crate) struct Schedule {
     /// Nanoseconds between two operations; 0 if the rate is unlimited.
     interval_ns: f64,
     /// The number of operations started, including the warm-up.
-    started: AtomicU64,
+    started_count: AtomicU64,
     /// Maximum number of operations.
     max_operations: u64,
 }
@@ -35,20 +35,20 @@ impl Schedule {
             start,
             end,
             interval_ns,
-            started: AtomicU64::new(0),
+            started_count: AtomicU64::new(0),
             max_operations: max_operations.unwrap_or(u64::MAX),
         }
     }
 
     /// Returns whether the run ends at or shortly after this time.
-    pub(crate) fn ends_near(&self, at: Instant) -> bool {
+    pub(crate) fn is_near_end(&self, at: Instant) -> bool {
         self.end.is_some_and(|end| end < at + Duration::from_millis(500))
     }
 
     /// Waits until the next operation is due. Returns its zero-based number across all clients and the time from which
     /// its latency is measured, or `None` if the run is over.
     pub(crate) async fn next(&self) -> Option<(u64, Instant)> {
-        let number = self.started.fetch_add(1, Ordering::Relaxed);
+        let number = self.started_count.fetch_add(1, Ordering::Relaxed);
         if number >= self.max_operations {
             return None;
         }

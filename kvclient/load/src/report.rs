@@ -135,7 +135,7 @@ impl Report {
         plan: &Plan,
         elapsed: Duration,
         total: &Tally,
-        silence: (Duration, Duration),
+        longest_outage: (Duration, Duration),
         slices: Vec<Slice>,
     ) -> Report {
         let latencies = total.all();
@@ -162,8 +162,8 @@ impl Report {
             latency: Latency::from_histogram(&latencies),
             kinds: total.latencies.iter().map(|(kind, times)| (*kind, kind_report(times))).collect(),
             not_swapped: total.not_swapped,
-            longest_silence_ms: silence.1.as_secs_f64() * 1e3,
-            silence_from: silence.0.as_secs_f64(),
+            longest_silence_ms: longest_outage.1.as_secs_f64() * 1e3,
+            silence_from: longest_outage.0.as_secs_f64(),
             slices,
         }
     }

@@ -73,10 +73,10 @@ struct Shared {
     pace: Schedule,
     start: Instant,
     /// The start of the measurement period.
-    measured: Instant,
-    silence: OutageTracker,
+    measurement_start: Instant,
+    outages: OutageTracker,
     history: Option<Arc<History>>,
-    work: Workload,
+    workload: Workload,
 }
 
 /// Runs the load test. `progress` is called with each second's results.
@@ -120,32 +120,32 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
         Length::Time(time) => (plan.warm_up, Some(time), None),
         Length::Operations(count) => (Duration::ZERO, None, Some(count)),
     };
-    let measured = start + warm_up;
+    let measurement_start = start + warm_up;
     let shared = Arc::new(Shared {
-        pace: Schedule::new(start, time.map(|time| measured + time), plan.rate, max_operations),
+        pace: Schedule::new(start, time.map(|time| measurement_start + time), plan.rate, max_operations),
         start,
-        measured,
-        silence: OutageTracker::default(),
+        measurement_start,
+        outages: OutageTracker::default(),
         history: history.clone(),
-        work: plan.work.clone(),
+        workload: plan.work.clone(),
     });
-    shared.silence.begin(warm_up);
+    shared.outages.begin(warm_up);
     for start in starts {
         // A missing thread is detected below.
         let _ = start.send(shared.clone());
     }
-    let (total, slices) = gather(&parts, threads, &mut progress);
-    let elapsed = measured.elapsed();
+    let (total, slices) = collect_results(&parts, threads, &mut progress);
+    let elapsed = measurement_start.elapsed();
     for thread in workers {
         if let Err(panicked) = thread.join() {
             std::panic::resume_unwind(panicked);
         }
     }
-    shared.silence.end_gap(start.elapsed());
+    shared.outages.end_gap(start.elapsed());
     if let Some(history) = history {
         history.finish(start.elapsed()).map_err(failed)?;
     }
-    let (from, length) = shared.silence.longest();
+    let (from, length) = shared.outages.longest();
     Ok(Report::new(plan, elapsed, &total, (from.saturating_sub(warm_up), length), slices))
 }
 
@@ -159,7 +159,7 @@ struct ThreadReport {
 }
 
 /// Combines the results of all threads until they have finished.
-fn gather(
+fn collect_results(
     parts: &mpsc::Receiver<ThreadReport>,
     threads: usize,
     progress: &mut impl FnMut(&Slice),
@@ -213,7 +213,7 @@ async fn run_thread<S: Store>(
         workers.spawn_local(run_client(client, number, shared.clone(), tally.clone()));
     }
     let mut number = 0;
-    let mut since = shared.measured;
+    let mut since = shared.measurement_start;
     let mut send_report = |number: u32| {
         let length = since.elapsed();
         since += length;
@@ -221,10 +221,10 @@ async fn run_thread<S: Store>(
         let _ = report_sender.send(ThreadReport { number, length, tally: tally.take() });
     };
     loop {
-        let interval_end = shared.measured + REPORT_INTERVAL * (number + 1);
+        let interval_end = shared.measurement_start + REPORT_INTERVAL * (number + 1);
         tokio::select! {
             // Operations that finish shortly after the run ends are counted in its last second.
-            () = sleep_until(interval_end), if !shared.pace.ends_near(interval_end) => {
+            () = sleep_until(interval_end), if !shared.pace.is_near_end(interval_end) => {
                 send_report(number);
                 number += 1;
             }
@@ -247,12 +247,12 @@ impl Shared {
         (due, end): (Instant, Instant),
         result: &Result<KvOutcome, OperationError>,
     ) {
-        if result.is_ok() && end >= self.measured {
-            self.silence.end_gap(end - self.start);
+        if result.is_ok() && end >= self.measurement_start {
+            self.outages.end_gap(end - self.start);
         }
         match result {
             // The operation belongs to the warm-up.
-            _ if due < self.measured => {}
+            _ if due < self.measurement_start => {}
             Ok(KvOutcome::Unknown {}) => tally.record_error("unknown"),
             Ok(outcome) => {
                 tally.record_success(kind, end - due);
@@ -265,7 +265,7 @@ impl Shared {
 
 /// Runs all of one client's operations.
 async fn run_client(mut client: impl Client, number: usize, shared: Arc<Shared>, tally: Rc<RefCell<Tally>>) {
-    let mut calls = CallGenerator::new(&shared.work, number);
+    let mut calls = CallGenerator::new(&shared.workload, number);
     let name = u32::try_from(number + 1).unwrap_or(u32::MAX);
     let mut count = 0;
     while let Some((index, due)) = shared.pace.next().await {

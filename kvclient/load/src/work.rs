@@ -63,7 +63,7 @@ impl Mix {
         Mix(BTreeMap::from([(kind, 1)]))
     }
 
-    fn draw(&self, random: &mut Pcg64Mcg) -> Kind {
+    fn sample(&self, random: &mut Pcg64Mcg) -> Kind {
         let mut remaining = random.random_range(0..self.0.values().sum());
         for (kind, share) in &self.0 {
             match remaining.checked_sub(*share) {
@@ -148,7 +148,7 @@ impl FromStr for KeyDistribution {
 
 impl KeyDistribution {
     /// Returns the key for the operation with this zero-based number across all clients.
-    fn draw(self, number: u64, keys: u64, random: &mut Pcg64Mcg) -> u64 {
+    fn sample(self, number: u64, keys: u64, random: &mut Pcg64Mcg) -> u64 {
         match self {
             KeyDistribution::Each => number % keys,
             KeyDistribution::Uniform => random.random_range(0..keys),
@@ -195,7 +195,7 @@ impl Default for Workload {
 
 /// Generates one client's operations.
 pub(crate) struct CallGenerator {
-    work: Workload,
+    workload: Workload,
     client: usize,
     count: u64,
     random: Pcg64Mcg,
@@ -209,7 +209,7 @@ impl CallGenerator {
     pub(crate) fn new(work: &Workload, client: usize) -> CallGenerator {
         let stream = (client as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         CallGenerator {
-            work: work.clone(),
+            workload: work.clone(),
             client,
             count: 0,
             random: Pcg64Mcg::seed_from_u64(work.seed ^ stream),
@@ -221,9 +221,9 @@ impl CallGenerator {
     /// Returns the next operation, which is the `number`-th across all clients.
     pub(crate) fn next(&mut self, number: u64) -> KvCall {
         self.count += 1;
-        let kind = self.work.mix.draw(&mut self.random);
-        self.key = self.work.choice.draw(number, self.work.keys, &mut self.random);
-        let key = format!("{}{}", self.work.prefix, self.key);
+        let kind = self.workload.mix.sample(&mut self.random);
+        self.key = self.workload.choice.sample(number, self.workload.keys, &mut self.random);
+        let key = format!("{}{}", self.workload.prefix, self.key);
         match kind {
             Kind::Get => KvCall::Get { key },
             Kind::Append if self.random.random_range(0..64) > 0 => {
@@ -257,7 +257,7 @@ impl CallGenerator {
 
     fn value(&self) -> String {
         let mut value = format!("{}.{}.", self.client, self.count);
-        let missing = self.work.value_bytes.saturating_sub(value.len());
+        let missing = self.workload.value_bytes.saturating_sub(value.len());
         value.extend(std::iter::repeat_n('x', missing));
         value
     }

@@ -23,7 +23,7 @@ struct FakeStore {
     /// Puts whose number is a multiple of this are acknowledged but not stored.
     lose_every: Option<u64>,
     /// The range of operation numbers that fail.
-    failing: Range<u64>,
+    failing_operations: Range<u64>,
     /// The number of an operation that takes 300 ms.
     slow_operation: Option<u64>,
 }
@@ -40,7 +40,7 @@ impl Client for FakeStore {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
         let number = self.operations.fetch_add(1, Ordering::Relaxed);
         tokio::time::sleep(if self.slow_operation == Some(number) { 300 * MS } else { self.latency }).await;
-        if self.failing.contains(&number) {
+        if self.failing_operations.contains(&number) {
             return Err(OperationError::refused("not now"));
         }
         if matches!(call, KvCall::Put { .. })
@@ -85,7 +85,7 @@ fn run_plan(store: &FakeStore, plan: &Plan) -> Report {
 
 #[test]
 fn operations_are_counted_once_over_all_threads() {
-    let store = FakeStore { failing: 10..15, ..FakeStore::default() };
+    let store = FakeStore { failing_operations: 10..15, ..FakeStore::default() };
     let mix = "get=3,put=2,append=1,cas=2,delete=1".parse().expect("a mix");
     let plan = Plan {
         threads: 3,
@@ -108,12 +108,12 @@ fn operations_are_counted_once_over_all_threads() {
 /// only one does.
 #[test]
 fn latency_includes_waiting_at_a_fixed_rate() {
-    let hanging = || FakeStore { slow_operation: Some(100), ..FakeStore::default() };
-    let paced = Plan { rate: Some(1_000.0), ..plan(1, Length::Operations(400)) };
-    let report = run_plan(&hanging(), &paced);
+    let hanging_store = || FakeStore { slow_operation: Some(100), ..FakeStore::default() };
+    let paced_plan = Plan { rate: Some(1_000.0), ..plan(1, Length::Operations(400)) };
+    let report = run_plan(&hanging_store(), &paced_plan);
     assert!(report.latency.p50_ms > 20.0 && report.latency.max_ms >= 300.0, "{:?}", report.latency);
     assert!(report.longest_silence_ms >= 299.0 && report.longest_silence_ms < 3_000.0, "{report}");
-    let report = run_plan(&hanging(), &plan(1, Length::Operations(400)));
+    let report = run_plan(&hanging_store(), &plan(1, Length::Operations(400)));
     assert!(report.latency.p50_ms < 20.0 && report.latency.max_ms >= 300.0, "{:?}", report.latency);
 }
 
@@ -133,10 +133,14 @@ fn history_reveals_lost_writes() {
         assert_eq!(loaded.cut, None);
         linear::check(&loaded.history, linear::Budget::default())
     };
-    let healthy = judge(&FakeStore { failing: 100..120, latency: MS, ..FakeStore::default() });
-    assert!(matches!(healthy, Verdict::Linearizable { operations: 600, keys: 3, .. }), "{healthy:?}");
-    let lossy = judge(&FakeStore { lose_every: Some(5), ..FakeStore::default() });
-    assert!(matches!(lossy, Verdict::Violation(_)), "{lossy:?}");
+    let healthy_verdict =
+        judge(&FakeStore { failing_operations: 100..120, latency: MS, ..FakeStore::default() });
+    assert!(
+        matches!(healthy_verdict, Verdict::Linearizable { operations: 600, keys: 3, .. }),
+        "{healthy_verdict:?}"
+    );
+    let lossy_verdict = judge(&FakeStore { lose_every: Some(5), ..FakeStore::default() });
+    assert!(matches!(lossy_verdict, Verdict::Violation(_)), "{lossy_verdict:?}");
 }
 
 #[test]
@@ -154,16 +158,16 @@ fn chart_and_text_contain_the_results() {
 
 #[test]
 fn invalid_plans_are_rejected() {
-    let mut impossible = vec![
+    let mut invalid_plans = vec![
         Plan { clients: 0, ..Plan::default() },
         Plan { threads: 0, ..Plan::default() },
         Plan { length: Length::Operations(0), ..Plan::default() },
         Plan { work: Workload { keys: 0, ..Workload::default() }, ..Plan::default() },
     ];
     for rate in [0.0, -1.0, f64::NAN, f64::INFINITY] {
-        impossible.push(Plan { rate: Some(rate), ..Plan::default() });
+        invalid_plans.push(Plan { rate: Some(rate), ..Plan::default() });
     }
-    for plan in impossible {
+    for plan in invalid_plans {
         let refused = run(&FakeStore::default(), &plan, |_| {});
         assert!(matches!(refused, Err(LoadError::Plan(_))), "{plan:?}: {refused:?}");
     }

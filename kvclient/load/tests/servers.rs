@@ -31,11 +31,11 @@ fn assert_linearizable(store: &impl Store, folder: &Path, prefix: &str) {
 
 #[test]
 fn native_protocol_and_http_are_supported() {
-    let mut single = Cluster::start(1);
-    let address = single.address(1).to_string();
-    let unused_address = single.address(2).to_string();
+    let mut single_server = Cluster::start(1);
+    let address = single_server.address(1).to_string();
+    let unused_address = single_server.address(2).to_string();
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let handle = single.node(1).handle();
+    let handle = single_server.node(1).handle();
     let forwarder = Forwarder::with(move |context, request| {
         let handle = handle.clone();
         Box::pin(async move { handle.call(context, request).await })
@@ -43,17 +43,17 @@ fn native_protocol_and_http_are_supported() {
     let server = HttpServer::open(socket, forwarder, Limits::default()).expect("HTTP starts");
 
     let native = Native { servers: vec![address], options: Default::default(), share: 3, timeout: TIMEOUT };
-    assert_linearizable(&native, single.folder(), "own");
+    assert_linearizable(&native, single_server.folder(), "own");
     // The unavailable server is tried first.
     let http = server.address().to_string();
     assert_linearizable(
         &Http { servers: vec![unused_address.clone(), http], timeout: TIMEOUT },
-        single.folder(),
+        single_server.folder(),
         "http",
     );
 
     server.stop();
-    single.stop(1);
+    single_server.stop(1);
     let error =
         run(&Http { servers: vec![unused_address.clone()], timeout: TIMEOUT }, &Plan::default(), |_| {});
     let error = error.expect_err("the server is unavailable").to_string();

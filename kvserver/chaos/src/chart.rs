@@ -80,12 +80,12 @@ pub fn draw(report: &Report, title: &str) -> Result<String> {
     let mut svg = String::new();
     let area = SVGBackend::with_string(&mut svg, (WIDTH, 640)).into_drawing_area();
     let result = area.fill(&WHITE).and_then(|()| {
-        let (upper, lower) = area.split_vertically(340);
+        let (upper_area, lower_area) = area.split_vertically(340);
         let succeeded = columns.per_second(&columns.succeeded);
         let failed = columns.per_second(&columns.failed);
         let counts = [(BLUE, &succeeded), (RED, &failed)];
         chart(
-            &upper,
+            &upper_area,
             &format!("operations per second (blue: with a result, red: without); {title}"),
             report,
             &columns,
@@ -93,7 +93,7 @@ pub fn draw(report: &Report, title: &str) -> Result<String> {
             true,
         )?;
         let latencies = [(BLUE, &columns.max_latency_ms)];
-        chart(&lower, "maximum latency in milliseconds", report, &columns, &latencies, false)?;
+        chart(&lower_area, "maximum latency in milliseconds", report, &columns, &latencies, false)?;
         area.present()
     });
     drop(area);
@@ -109,21 +109,21 @@ fn chart(
     lines: &[(RGBColor, &Vec<f64>)],
     show_labels: bool,
 ) -> DrawResult {
-    let highest = lines.iter().flat_map(|(_, heights)| heights.iter().copied()).fold(1.0, f64::max);
+    let max_value = lines.iter().flat_map(|(_, heights)| heights.iter().copied()).fold(1.0, f64::max);
     let width = columns.seconds * columns.succeeded.len() as f64;
     // Leave room for the fault labels above the lines.
-    let top = if show_labels { highest * 1.5 } else { highest * 1.1 };
+    let y_max = if show_labels { max_value * 1.5 } else { max_value * 1.1 };
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
         .margin(12)
         .x_label_area_size(30)
         .y_label_area_size(70)
-        .build_cartesian_2d(0.0..width, 0.0..top)?;
+        .build_cartesian_2d(0.0..width, 0.0..y_max)?;
     for fault in &report.faults {
         let from = fault.from.as_secs_f64();
         let to = fault.to.as_secs_f64();
         let band = colour(fault.kind).mix(0.18).filled();
-        chart.draw_series([Rectangle::new([(from, 0.0), (to.min(width), top)], band)])?;
+        chart.draw_series([Rectangle::new([(from, 0.0), (to.min(width), y_max)], band)])?;
     }
     chart.configure_mesh().light_line_style(WHITE.mix(0.0)).x_desc("seconds").draw()?;
     for (colour, heights) in lines {
@@ -137,7 +137,7 @@ fn chart(
     // Any more labels would be unreadable.
     if show_labels && report.faults.len() <= 60 {
         for (index, fault) in report.faults.iter().enumerate() {
-            let height = top * (0.98 - 0.045 * (index % 7) as f64);
+            let height = y_max * (0.98 - 0.045 * (index % 7) as f64);
             let style = ("sans-serif", 12).into_font().color(&GREY);
             chart.draw_series([Text::new(fault.text.clone(), (fault.from.as_secs_f64(), height), style)])?;
         }

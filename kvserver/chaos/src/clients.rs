@@ -161,8 +161,8 @@ pub(crate) async fn run_clients(
     let reader =
         client(&workload, &recording, workload.client_offset + workload.clients + 1, (2_000, 20_000))?;
     let names = keys.borrow().all();
-    let settled = FinalReads { store: Some(store), ..settle(reader, &cluster, &names).await };
-    Ok((recording.finish()?, Some(settled)))
+    let final_reads = FinalReads { store: Some(store), ..settle(reader, &cluster, &names).await };
+    Ok((recording.finish()?, Some(final_reads)))
 }
 
 /// Creates a client. Each client tries a different server first. The last argument holds the per-attempt and
@@ -260,7 +260,7 @@ impl Keys {
     }
 
     /// Records what an operation reveals about its key, if the key is still in use.
-    fn learn(&mut self, slot: usize, call: &KvCall, outcome: &KvOutcome) {
+    fn record_outcome(&mut self, slot: usize, call: &KvCall, outcome: &KvOutcome) {
         if call.key() != self.name(slot, self.slots[slot].generation) {
             return;
         }
@@ -291,7 +291,7 @@ async fn client_loop(
         let (slot, call) = keys.borrow_mut().next(format!("{number}.{count},"), &mut random);
         let started_at = Instant::now();
         if let Ok(outcome) = client.operate(call.clone()).await {
-            keys.borrow_mut().learn(slot, &call, &outcome);
+            keys.borrow_mut().record_outcome(slot, &call, &outcome);
             let mut cluster_status = lock(&cluster_status);
             cluster_status.last_success = cluster_status.last_success.max(Some(started_at));
         }

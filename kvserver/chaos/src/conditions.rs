@@ -109,12 +109,12 @@ mod tests {
         let conditions = NetworkConditions::new(3);
         let link = conditions.subscribe(0, 1);
         let cut = Conditions { cut: true, ..Conditions::default() };
-        let slow = Conditions { bytes_per_second: 100, ..Conditions::default() };
+        let slow_link = Conditions { bytes_per_second: 100, ..Conditions::default() };
         conditions.begin(1, [(0, 1), (1, 0)], cut);
-        conditions.begin(2, [(0, 1)], slow);
-        assert_eq!(*link.borrow(), Conditions { cut: true, ..slow });
+        conditions.begin(2, [(0, 1)], slow_link);
+        assert_eq!(*link.borrow(), Conditions { cut: true, ..slow_link });
         conditions.end(1);
-        assert_eq!(*link.borrow(), slow);
+        assert_eq!(*link.borrow(), slow_link);
         conditions.end(2);
         assert_eq!(*link.borrow(), Conditions::default());
         assert_eq!(*conditions.subscribe(1, 0).borrow(), Conditions::default());

@@ -69,26 +69,26 @@ impl Disaster {
         if !slow_shutdowns.is_empty() {
             return Ok(Err(anyhow!(slow_shutdowns.join("; "))));
         }
-        let mut ranked = Vec::new();
+        let mut ranked_candidates = Vec::new();
         for (slot, status, state) in candidates {
             match testbed.servers[slot].last_entry(&testbed.settings)? {
-                Ok(last_entry) => ranked.push((last_entry, slot, status, state)),
+                Ok(last_entry) => ranked_candidates.push((last_entry, slot, status, state)),
                 Err(error) => return Ok(Err(error)),
             }
         }
         let Some((_, survivor, status, state)) =
-            ranked.into_iter().max_by_key(|(last_entry, ..)| *last_entry)
+            ranked_candidates.into_iter().max_by_key(|(last_entry, ..)| *last_entry)
         else {
             return Ok(Err(anyhow!("no server has an intact disk")));
         };
-        let unapplied = status.last_index.saturating_sub(state.0);
+        let unapplied_count = status.last_index.saturating_sub(state.0);
         // The trace checker supports only one cluster.
         testbed.settings.traced = false;
         let output = match testbed.servers[survivor].recover(&testbed.settings)? {
             Ok(output) => output,
             Err(error) => return Ok(Err(error)),
         };
-        testbed.servers[survivor].start(&testbed.settings, Clock::Usual)?;
+        testbed.servers[survivor].start(&testbed.settings, Clock::Normal)?;
         let Some(name) = wait_for_leader(testbed, survivor, ticker)? else {
             return Ok(Err(anyhow!(
                 "{} did not become leader within {} s",
@@ -101,7 +101,7 @@ impl Disaster {
         testbed.replace(&others, false)?;
         self.recovery = Some(Recovery {
             from: testbed.servers[survivor].id,
-            survivor_state: (state, unapplied),
+            survivor_state: (state, unapplied_count),
             output,
             old_member,
         });
@@ -156,10 +156,10 @@ impl Recovery {
     /// Checks that everything the server had applied still exists. Each unapplied entry in its log may have changed one
     /// key, or both keys of a transaction.
     fn check_data_kept(&self, final_data: &BTreeMap<String, String>) -> Finding {
-        let Recovery { from, survivor_state: ((index, survivor_data), unapplied), .. } = self;
+        let Recovery { from, survivor_state: ((index, survivor_data), unapplied_count), .. } = self;
         let changed: Vec<&String> =
             survivor_data.keys().filter(|key| final_data.get(*key) != survivor_data.get(*key)).collect();
-        if fewest_writes(&changed) <= *unapplied {
+        if fewest_writes(&changed) <= *unapplied_count {
             Finding::passed(format!(
                 "all of {from}'s data was recovered: {} keys as of entry {index}",
                 survivor_data.len()
@@ -269,7 +269,7 @@ fn try_rejoin(
     if server.lost_data {
         server.restore_disk(&testbed.settings)?;
     }
-    server.start(&testbed.settings, Clock::Usual)?;
+    server.start(&testbed.settings, Clock::Normal)?;
     let start = Instant::now();
     while start.elapsed() < REJOIN_TIMEOUT {
         ticker.next()?;

@@ -134,8 +134,8 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
     let mut remaining_kinds = Vec::new();
     let mut at_ms = WARM_UP_MS;
     // Towards the end, kinds that would take too long are skipped, because a shorter one may fit.
-    let mut misses = 0;
-    while !kinds.is_empty() && at_ms < end && misses < kinds.len() {
+    let mut skipped_kinds = 0;
+    while !kinds.is_empty() && at_ms < end && skipped_kinds < kinds.len() {
         if remaining_kinds.is_empty() {
             remaining_kinds.clone_from(&kinds);
         }
@@ -146,10 +146,10 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
             if hits_leader { Target::Leader } else { Target::Server(random.random_range(0..servers)) };
         let draw = random.random();
         if at_ms + duration_ms > end {
-            misses += 1;
+            skipped_kinds += 1;
             continue;
         }
-        misses = 0;
+        skipped_kinds = 0;
         planned.push(PlannedFault { kind, target, at_ms, duration_ms, draw });
         // One fault in four overlaps the next.
         let overlaps = random.random_range(0..4) == 0;

@@ -68,12 +68,12 @@ pub(crate) fn check_linearizable(
              operations on {keys} keys)"
         ))],
         Verdict::Violation(explanation) => {
-            let missed = missed_writes(&history).map(|(count, first)| {
+            let missed_writes_finding = missed_writes(&history).map(|(count, first)| {
                 Finding::failed(format!("{count} reads missed acknowledged writes: {first}"), "")
             });
             let message = format!("not linearizable: {}", explanation.sentence);
             let proof = explanation.picture(WIDTH) + "\n" + &explanation.nearest(WIDTH);
-            missed.into_iter().chain([Finding::failed(message, proof)]).collect()
+            missed_writes_finding.into_iter().chain([Finding::failed(message, proof)]).collect()
         }
         Verdict::Unknown(explanation) => vec![Finding::inconclusive(format!(
             "cannot determine whether the history is \

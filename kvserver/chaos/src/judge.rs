@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// If this process went unscheduled for this long, the machine was too busy for reliable timing verdicts.
-const MAX_UNSCHEDULED: Duration = Duration::from_secs(2);
+const MAX_STALL: Duration = Duration::from_secs(2);
 
 /// The impact of one kind of fault on the clients.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,14 +46,14 @@ pub struct Report {
 }
 
 /// Checks that all servers hold the same data, and became ready again in time.
-fn check_final_state(final_state: &FinalState, unscheduled: Duration) -> Vec<Finding> {
-    let FinalState { settled, recovery_time } = final_state;
+fn check_final_state(final_state: &FinalState, longest_stall: Duration) -> Vec<Finding> {
+    let FinalState { final_reads, recovery_time } = final_state;
     let mut findings = Vec::new();
-    if let Some(error) = &settled.read_error {
+    if let Some(error) = &final_reads.read_error {
         findings.push(Finding::inconclusive(format!("some keys could not be read at the end: {error}")));
     }
-    findings.extend(settled.store.iter().flat_map(|observations| observations.judge()));
-    findings.push(match &settled.state {
+    findings.extend(final_reads.store.iter().flat_map(|observations| observations.judge()));
+    findings.push(match &final_reads.state {
         Ok((index, state)) => {
             Finding::passed(format!("every server holds the same {} keys as of entry {index}", state.len()))
         }
@@ -70,11 +70,11 @@ fn check_final_state(final_state: &FinalState, unscheduled: Duration) -> Vec<Fin
             time.as_secs_f64(),
             RECOVERY_TIMEOUT.as_secs()
         )),
-        None if unscheduled > MAX_UNSCHEDULED => Finding::inconclusive(format!(
+        None if longest_stall > MAX_STALL => Finding::inconclusive(format!(
             "the cluster had not recovered {} s after the last fault, but the machine was too busy for a \
              verdict: this program itself was not scheduled for {:.1} s",
             RECOVERY_TIMEOUT.as_secs(),
-            unscheduled.as_secs_f64()
+            longest_stall.as_secs_f64()
         )),
         None => Finding::TimedOut {
             message: format!(
@@ -87,11 +87,11 @@ fn check_final_state(final_state: &FinalState, unscheduled: Duration) -> Vec<Fin
 }
 
 pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
-    let RunData { recorded, final_state, disaster, injected, failures, .. } = data;
+    let RunData { recorded, final_state, disaster, injected_faults, failures, .. } = data;
     let state = final_state
         .as_ref()
         .ok()
-        .and_then(|final_state| final_state.settled.state.as_ref().ok())
+        .and_then(|final_state| final_state.final_reads.state.as_ref().ok())
         .map(|(_, state)| state);
     let mut findings = match &disaster {
         None => check_linearizable(&recorded.history, state, ""),
@@ -112,7 +112,7 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
     });
     findings.extend(data.slow_shutdowns.into_iter().map(|message| Finding::TimedOut { message }));
     if plan.traced {
-        findings.extend(check_rules(plan, &data.header, &injected));
+        findings.extend(check_rules(plan, &data.header, &injected_faults));
     }
     let recovered_log = disaster.as_ref().and_then(|disaster| disaster.log_after.as_ref());
     let logs = [Some(&recorded), recovered_log].into_iter().flatten();
@@ -121,9 +121,9 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
         .flat_map(|recorded| &recorded.timings)
         .map(|OperationTiming { from, to, succeeded }| (*from, *to, *succeeded))
         .collect();
-    let impact = measure_impact(&injected, &timings);
+    let impact = measure_impact(&injected_faults, &timings);
     Report {
-        faults: injected,
+        faults: injected_faults,
         skipped: data.skipped,
         timings,
         unknown,
@@ -134,8 +134,12 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
 }
 
 /// Checks the traces against the rules.
-fn check_rules(plan: &Plan, header: &labrpc::schema::Header, injected: &[InjectedFault]) -> Vec<Finding> {
-    let is_damaged = injected.iter().any(|fault| fault.kind == Kind::DamagedSnapshot);
+fn check_rules(
+    plan: &Plan,
+    header: &labrpc::schema::Header,
+    injected_faults: &[InjectedFault],
+) -> Vec<Finding> {
+    let is_damaged = injected_faults.iter().any(|fault| fault.kind == Kind::DamagedSnapshot);
     let results = match traces::judge(&plan.folder, header) {
         Ok(results) => results,
         Err(error) => return vec![Finding::inconclusive(format!("cannot check the traces: {error:#}"))],
@@ -156,14 +160,17 @@ fn check_rules(plan: &Plan, header: &labrpc::schema::Header, injected: &[Injecte
 }
 
 /// Returns the longest time without a successful operation during each kind of fault, or shortly after it.
-fn measure_impact(injected: &[InjectedFault], timings: &[(u64, u64, bool)]) -> BTreeMap<String, FaultImpact> {
+fn measure_impact(
+    injected_faults: &[InjectedFault],
+    timings: &[(u64, u64, bool)],
+) -> BTreeMap<String, FaultImpact> {
     const GRACE_PERIOD: Duration = Duration::from_secs(2);
     let mut successes: Vec<u64> =
         timings.iter().filter(|(_, _, succeeded)| *succeeded).map(|(_, to, _)| *to).collect();
     successes.sort_unstable();
     let mut impact: BTreeMap<String, FaultImpact> = BTreeMap::new();
-    for (index, fault) in injected.iter().enumerate() {
-        let next = injected.get(index + 1).map_or(Duration::MAX, |next| next.from);
+    for (index, fault) in injected_faults.iter().enumerate() {
+        let next = injected_faults.get(index + 1).map_or(Duration::MAX, |next| next.from);
         let from = fault.from.as_nanos() as u64;
         let until = (fault.to + GRACE_PERIOD).min(next.max(fault.to)).as_nanos() as u64;
         let first = successes.partition_point(|at| *at <= from);
@@ -204,7 +211,7 @@ mod tests {
         RunData {
             recorded: ClientLog { history, timings: vec![], unknown: 0 },
             final_state: Ok(FinalState {
-                settled: FinalReads {
+                final_reads: FinalReads {
                     store: None,
                     read_error: None,
                     state: Ok((7, BTreeMap::from([("k".to_owned(), value.to_owned())]))),
@@ -212,7 +219,7 @@ mod tests {
                 recovery_time: Some(Duration::ZERO),
             }),
             disaster: None,
-            injected: vec![],
+            injected_faults: vec![],
             skipped: 0,
             failures: vec![],
             slow_shutdowns: vec![],
@@ -236,18 +243,18 @@ mod tests {
             program: "nothing".into(),
             traced: false,
         };
-        let intact = judge(&plan, sample_run("a"));
+        let intact_report = judge(&plan, sample_run("a"));
         assert!(
-            intact.findings.iter().all(|finding| matches!(finding, Finding::Passed { .. })),
-            "{intact:?}"
+            intact_report.findings.iter().all(|finding| matches!(finding, Finding::Passed { .. })),
+            "{intact_report:?}"
         );
-        let lossy = judge(&plan, sample_run(""));
-        let [Finding::Failed { message: missed, .. }, Finding::Failed { message, proof }, ..] =
-            &lossy.findings[..]
+        let lossy_report = judge(&plan, sample_run(""));
+        let [Finding::Failed { message: missed_message, .. }, Finding::Failed { message, proof }, ..] =
+            &lossy_report.findings[..]
         else {
-            panic!("{lossy:?}")
+            panic!("{lossy_report:?}")
         };
-        assert!(missed.contains("missed acknowledged writes"), "{missed}");
+        assert!(missed_message.contains("missed acknowledged writes"), "{missed_message}");
         assert!(message.contains("not linearizable") && proof.contains("put"), "{message}\n{proof}");
     }
 
@@ -260,10 +267,10 @@ mod tests {
             from: seconds(from),
             to: seconds(to),
         };
-        let injected = [fault(Kind::Kill, 1.0, 2.0), fault(Kind::Cut, 5.0, 6.0)];
+        let injected_faults = [fault(Kind::Kill, 1.0, 2.0), fault(Kind::Cut, 5.0, 6.0)];
         let success = |at: f64| (0, seconds(at).as_nanos() as u64, true);
         let timings = [success(0.5), success(1.2), success(1.9), success(2.1), success(5.1), success(6.9)];
-        let impact = measure_impact(&injected, &timings);
+        let impact = measure_impact(&injected_faults, &timings);
         assert_eq!(impact["kill"].longest_outage_ms, 3000);
         assert_eq!(impact["cut"].longest_outage_ms, 1800);
     }

@@ -137,8 +137,8 @@ impl LessonCluster<'_> {
         for number in 0..PAGES.0 {
             self.put(1, &format!("page{number}"), &page, STEP_TIMEOUT)?;
         }
-        let slow = Conditions { bytes_per_second: SLOW_BYTES_PER_SECOND, ..Conditions::default() };
-        self.network.begin(0, vec![(0, 3), (0, 4)], slow)?;
+        let slow_link = Conditions { bytes_per_second: SLOW_BYTES_PER_SECOND, ..Conditions::default() };
+        self.network.begin(0, vec![(0, 3), (0, 4)], slow_link)?;
         self.add_stopped_learner(4, 1)?;
         // A new leader does not continue the previous leader's change, so s4 remains a learner, and s5 becomes one as
         // well.
@@ -152,9 +152,9 @@ impl LessonCluster<'_> {
         self.network.end(0)?;
         [3, 4, 5].into_iter().try_for_each(|server| self.start(server, &[]))?;
         let start = Instant::now();
-        let s3_leads =
+        let is_s3_leader =
             |cluster: &LessonCluster<'_>| cluster.status(3).is_some_and(|status| status.role == Role::Leader);
-        while !s3_leads(self) && start.elapsed() < ELECTION_TIME {
+        while !is_s3_leader(self) && start.elapsed() < ELECTION_TIME {
             thread::sleep(Duration::from_millis(20));
         }
         if start.elapsed() < ELECTION_TIME {
@@ -201,10 +201,10 @@ impl LessonCluster<'_> {
     }
 
     /// Starts a server, waits until `known_by` lists it as a learner, and stops it.
-    fn add_stopped_learner(&mut self, server: u8, known_by: u8) -> Result<()> {
+    fn add_stopped_learner(&mut self, server: u8, observer: u8) -> Result<()> {
         self.start(server, &[])?;
         self.wait(&format!("s{server} to be added"), |cluster| {
-            let members = cluster.status(known_by)?.members;
+            let members = cluster.status(observer)?.members;
             members.iter().find(|member| member.server.0 == server && !member.votes).map(|_| ())
         })?;
         self.power_off(&[server]);

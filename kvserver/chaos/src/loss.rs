@@ -100,7 +100,7 @@ impl DiskLoss {
     }
 
     /// Returns the servers whose disks are lost.
-    pub(crate) fn lost(&self) -> Vec<usize> {
+    pub(crate) fn lost_servers(&self) -> Vec<usize> {
         self.steps
             .iter()
             .filter(|(_, action, _)| matches!(action, Action::EraseDisk | Action::RestoreCopy))
@@ -119,7 +119,7 @@ mod tests {
             [3, 4, 5, 9].into_iter().flat_map(|servers| (0..200).map(move |draw| (servers, draw)))
         {
             let names: Vec<String> = (1..=servers).map(|server| format!("s{server}")).collect();
-            let lost = |kind| DiskLoss::new(kind, draw, 1, &names).lost().len();
+            let lost = |kind| DiskLoss::new(kind, draw, 1, &names).lost_servers().len();
             assert!(
                 (1..servers).contains(&lost(Kind::LostDisk))
                     && (servers - lost(Kind::LostDisk)) * 2 > servers

@@ -14,7 +14,7 @@ pub(crate) struct NetworkFault {
 }
 
 /// Maps a random draw to a number between `min` and `max`.
-pub(crate) fn draw_between(draw: u64, min: u64, max: u64) -> u64 {
+pub(crate) fn map_to_range(draw: u64, min: u64, max: u64) -> u64 {
     min + draw / 7 % (max - min)
 }
 
@@ -60,19 +60,19 @@ impl NetworkFault {
                 (others().map(incoming).collect(), cut, format!("drop all messages to {}", name(victim)))
             }
             Kind::Delay => {
-                let delay = draw_between(draw, 5, 150);
+                let delay = map_to_range(draw, 5, 150);
                 let ms = Duration::from_millis;
                 let conditions =
                     Conditions { delay: ms(delay), jitter: ms(delay / 2), ..Conditions::default() };
                 (all_links().collect(), conditions, format!("delay all messages by {delay} ms"))
             }
             Kind::Loss => {
-                let lost = draw_between(draw, 20, 300);
+                let lost = map_to_range(draw, 20, 300);
                 let conditions = Conditions { lost: lost as u32, ..Conditions::default() };
                 (all_links().collect(), conditions, format!("drop {}% of all packets", lost / 10))
             }
             Kind::SlowLine => {
-                let kilobytes = draw_between(draw, 2, 50);
+                let kilobytes = map_to_range(draw, 2, 50);
                 let conditions =
                     Conditions { bytes_per_second: kilobytes as u32 * 1000, ..Conditions::default() };
                 let links = others().flat_map(|other| [outgoing(other), incoming(other)]).collect();

@@ -172,7 +172,7 @@ async fn forward(
     random: Random,
 ) {
     let (sender, mut in_transit) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS_IN_TRANSIT);
-    let reading = async move {
+    let read_loop = async move {
         let mut chunk = vec![0; CHUNK_BYTES];
         // EOF is delayed along with the data, because the channel closes only after the last chunk.
         while let Ok(count @ 1..) = reader.read(&mut chunk).await {
@@ -181,7 +181,7 @@ async fn forward(
             }
         }
     };
-    let writing = async move {
+    let write_loop = async move {
         // When the connection will be idle again.
         let mut idle_at = Instant::now();
         while let Some((sent_at, chunk)) = in_transit.recv().await {
@@ -199,7 +199,7 @@ async fn forward(
             let _ = writer.shutdown().await;
         }
     };
-    tokio::join!(reading, writing);
+    tokio::join!(read_loop, write_loop);
 }
 
 /// Returns the delay of a chunk, including retransmissions.

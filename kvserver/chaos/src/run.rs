@@ -73,7 +73,7 @@ pub(crate) struct RunData {
     pub(crate) final_state: anyhow::Result<FinalState>,
     /// What was observed after a majority had lost its disks.
     pub(crate) disaster: Option<Disaster>,
-    pub(crate) injected: Vec<InjectedFault>,
+    pub(crate) injected_faults: Vec<InjectedFault>,
     /// Number of faults skipped because no server was eligible.
     pub(crate) skipped: usize,
     /// Server failures, one sentence each.
@@ -90,7 +90,7 @@ pub(crate) struct RunData {
 
 /// The state of the cluster after all faults.
 pub(crate) struct FinalState {
-    pub(crate) settled: FinalReads,
+    pub(crate) final_reads: FinalReads,
     /// How long it took until every server was ready again; `None` if that did not happen in time.
     pub(crate) recovery_time: Option<Duration>,
 }
@@ -183,7 +183,7 @@ pub(crate) fn run(
     let initial_memory: Vec<u64> =
         testbed.servers.iter().map(|server| server.memory().unwrap_or(0)).collect();
     let planned = schedule(plan.seed, plan.time, plan.servers, &plan.faults);
-    let (injected, skipped) =
+    let (injected_faults, skipped) =
         run_schedule(&mut testbed, &planned, schedule_start, &mut ticker, &mut on_fault)?;
 
     let mut min_memory = initial_memory.clone();
@@ -232,7 +232,7 @@ pub(crate) fn run(
         recorded,
         final_state,
         disaster,
-        injected,
+        injected_faults,
         skipped,
         failures: testbed.failures,
         slow_shutdowns,
@@ -277,7 +277,7 @@ fn start_cluster(plan: &Plan) -> Result<Testbed, RunError> {
     };
     for server in &mut testbed.servers {
         let program = plan.program.display();
-        let result = server.start(&testbed.settings, Clock::Usual);
+        let result = server.start(&testbed.settings, Clock::Normal);
         result.map_err(|error| RunError::Failed(format!("cannot start {program}: {error}")))?;
     }
     Ok(testbed)
@@ -336,9 +336,9 @@ fn wait_for_recovery(
             *min_memory = server.memory().unwrap_or(*min_memory).min(*min_memory);
         }
     }
-    let (recorded, settled) = clients.end(Phase::End, testbed, ticker)?;
-    let settled = settled.ok_or_else(|| io::Error::other("the servers' data was not read"))?;
-    Ok((recorded, FinalState { settled, recovery_time }))
+    let (recorded, final_reads) = clients.end(Phase::End, testbed, ticker)?;
+    let final_reads = final_reads.ok_or_else(|| io::Error::other("the servers' data was not read"))?;
+    Ok((recorded, FinalState { final_reads, recovery_time }))
 }
 
 /// Executes the schedule. Returns the injected faults and the number of faults skipped.
@@ -349,7 +349,7 @@ fn run_schedule(
     ticker: &mut Ticker<'_>,
     on_fault: &mut impl FnMut(Duration, &str, u64),
 ) -> Result<(Vec<InjectedFault>, usize), RunError> {
-    let mut injected = Vec::new();
+    let mut injected_faults = Vec::new();
     let mut skipped = 0;
     let mut next = 0;
     let mut start_times: Vec<(usize, Duration)> = Vec::new();
@@ -365,7 +365,7 @@ fn run_schedule(
                 .iter()
                 .find(|(number, _)| *number == active.number)
                 .map_or(now, |(_, from)| *from);
-            injected.push(InjectedFault {
+            injected_faults.push(InjectedFault {
                 kind: active.planned.kind,
                 text: active.text,
                 from,
@@ -387,6 +387,6 @@ fn run_schedule(
             next += 1;
         }
     }
-    injected.sort_by_key(|fault| fault.from);
-    Ok((injected, skipped))
+    injected_faults.sort_by_key(|fault| fault.from);
+    Ok((injected_faults, skipped))
 }

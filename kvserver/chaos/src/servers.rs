@@ -77,7 +77,7 @@ enum JoinMode {
 /// The clock a process starts with: either the system clock or one set some number of seconds ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clock {
-    Usual,
+    Normal,
     Ahead(u64),
 }
 
@@ -208,7 +208,7 @@ impl Server {
     /// Builds a `kvserver` subcommand with the options needed to find this server's data.
     fn command(&self, settings: &SharedSettings, clock: Clock, subcommand: &str) -> Command {
         let mut command = match clock {
-            Clock::Usual => labrpc::process::command(&settings.program),
+            Clock::Normal => labrpc::process::command(&settings.program),
             Clock::Ahead(seconds) => {
                 let mut command = labrpc::process::command("unshare");
                 let seconds = seconds.to_string();
@@ -241,7 +241,7 @@ impl Server {
     }
 
     fn run_recover(&self, settings: &SharedSettings, arguments: &[&str]) -> io::Result<Result<String>> {
-        let mut command = self.command(settings, Clock::Usual, "recover");
+        let mut command = self.command(settings, Clock::Normal, "recover");
         let mut run = || command.args(arguments).stdin(Stdio::null()).output();
         let Output { status, stdout, stderr } = match &self.host {
             Some(host) => host.run(run)?,
@@ -385,9 +385,9 @@ pub(crate) fn last_errors(log: &Path) -> String {
 
 /// Whether a server exited because of a disk that has been cleared since. Its write may fail just before that, and the
 /// process needs a moment to end. `errors` are its [last errors](last_errors).
-pub(crate) fn is_late_exit_after_full_disk(errors: &str, since_cleared: Duration) -> bool {
+pub(crate) fn is_late_exit_after_full_disk(errors: &str, time_since_cleared: Duration) -> bool {
     const EXIT_TIME: Duration = Duration::from_secs(2);
-    since_cleared < EXIT_TIME && errors.ends_with(&io::Error::from(Errno::ENOSPC).to_string())
+    time_since_cleared < EXIT_TIME && errors.ends_with(&io::Error::from(Errno::ENOSPC).to_string())
 }
 
 #[cfg(test)]
@@ -397,10 +397,10 @@ mod tests {
     #[test]
     fn only_a_prompt_exit_for_lack_of_space_is_excused() {
         let full = format!("error: s1 cannot start: {}", io::Error::from(Errno::ENOSPC));
-        let soon = Duration::from_millis(30);
+        let short_delay = Duration::from_millis(30);
         let late = Duration::from_secs(5);
-        assert!(is_late_exit_after_full_disk(&full, soon));
+        assert!(is_late_exit_after_full_disk(&full, short_delay));
         assert!(!is_late_exit_after_full_disk(&full, late));
-        assert!(!is_late_exit_after_full_disk(&format!("{full}; thread 's1' panicked"), soon));
+        assert!(!is_late_exit_after_full_disk(&format!("{full}; thread 's1' panicked"), short_delay));
     }
 }

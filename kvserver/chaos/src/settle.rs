@@ -129,9 +129,9 @@ mod tests {
             pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
         };
         let full = state(&[("a", "1"), ("b", "2")]);
-        let partial = state(&[("a", "1")]);
+        let partial_state = state(&[("a", "1")]);
         assert_eq!(difference((Server(1), &full), (Server(2), &full)), None);
-        let description = difference((Server(1), &full), (Server(3), &partial));
+        let description = difference((Server(1), &full), (Server(3), &partial_state));
         assert_eq!(description.as_deref(), Some("b holds \"2\" on s1, but nothing on s3"));
     }
 }

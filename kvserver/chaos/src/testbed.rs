@@ -11,7 +11,7 @@ use crate::disks::{DiskThrottle, SmallDisk};
 use crate::fault::{Kind, PlannedFault, ROLLING_STEP_MS, Target};
 use crate::loss::{Action, DiskLoss};
 use crate::network::Network;
-use crate::network_fault::{NetworkFault, draw_between};
+use crate::network_fault::{NetworkFault, map_to_range};
 use crate::removal::TemporaryRemoval;
 use crate::servers::{Clock, Server, SharedSettings, Shutdown, is_late_exit_after_full_disk, last_errors};
 use raftlab_types::Server as Id;
@@ -34,7 +34,7 @@ pub(crate) struct ActiveFault {
     /// A description of the fault.
     pub(crate) text: String,
     /// The server whose turn it is in a rolling restart.
-    turn: Option<usize>,
+    restarting_server: Option<usize>,
     /// The disk loss, including what happens to the other servers in the meantime.
     loss: DiskLoss,
     /// The number of completed steps.
@@ -75,12 +75,12 @@ impl Testbed {
             return Ok(None);
         }
         let leader = lock(&self.cluster_status).leader();
-        let preferred = match planned.target {
+        let preferred_slot = match planned.target {
             Target::Leader => leader.unwrap_or(planned.draw as usize % self.servers.len()),
             Target::Server(number) => number.into(),
         };
         let count = self.servers.len();
-        let mut candidates = (0..count).map(|next| (preferred + next) % count);
+        let mut candidates = (0..count).map(|next| (preferred_slot + next) % count);
         let victim = match planned.kind {
             Kind::Kill | Kind::Vanish | Kind::Pause | Kind::Clock => {
                 candidates.find(|victim| self.is_unaffected(*victim))
@@ -91,7 +91,7 @@ impl Testbed {
             Kind::FullDisk => {
                 candidates.find(|victim| self.is_unaffected(*victim) && self.small_disks.contains_key(victim))
             }
-            Kind::Rolling => candidates.all(|server| self.is_unaffected(server)).then_some(preferred),
+            Kind::Rolling => candidates.all(|server| self.is_unaffected(server)).then_some(preferred_slot),
             Kind::LostDisk
             | Kind::LostMajority
             | Kind::CopiedFolder
@@ -99,17 +99,17 @@ impl Testbed {
             | Kind::DamagedSnapshot => {
                 let is_possible =
                     self.has_full_membership() && usize::from(self.last_id) + count < u8::MAX.into();
-                (is_possible && candidates.all(|server| self.is_unaffected(server))).then_some(preferred)
+                (is_possible && candidates.all(|server| self.is_unaffected(server))).then_some(preferred_slot)
             }
             // Losing another server could mean losing quorum permanently.
-            Kind::Members => (!self.has_unrecovered_disk_loss()).then_some(preferred),
+            Kind::Members => (!self.has_unrecovered_disk_loss()).then_some(preferred_slot),
             // The other servers reach a new server directly, bypassing the proxies.
             Kind::Cut | Kind::OneWay | Kind::SlowLine => {
-                let is_affected = self.network.host(preferred).is_some()
+                let is_affected = self.network.host(preferred_slot).is_some()
                     || self.servers.iter().all(Server::is_initial_member);
-                is_affected.then_some(preferred)
+                is_affected.then_some(preferred_slot)
             }
-            _ => Some(preferred),
+            _ => Some(preferred_slot),
         };
         let Some(victim) = victim else { return Ok(None) };
         // Occasionally simulate a power failure on all servers.
@@ -126,13 +126,21 @@ impl Testbed {
         };
         let is_symmetric = affects_all || matches!(planned.kind, Kind::Rolling | Kind::Delay | Kind::Loss);
         let role = match leader {
-            Some(leader) if loss.lost().contains(&leader) => format!(" ({} leads)", names[leader]),
+            Some(leader) if loss.lost_servers().contains(&leader) => format!(" ({} leads)", names[leader]),
             Some(leader) if leader == victim && !is_symmetric => " (leads)".to_owned(),
             _ => String::new(),
         };
         let text = text + &loss.text + &role;
-        let active =
-            ActiveFault { number, planned, victim, affects_all, text, turn: None, loss, steps_done: 0 };
+        let active = ActiveFault {
+            number,
+            planned,
+            victim,
+            affects_all,
+            text,
+            restarting_server: None,
+            loss,
+            steps_done: 0,
+        };
         self.active.push(active);
         Ok(self.active.last())
     }
@@ -201,14 +209,14 @@ impl Testbed {
             Kind::Pause => self.servers[victim].pause().map(|()| format!("pause {name}")),
             Kind::Cut | Kind::OneWay | Kind::Delay | Kind::Loss | Kind::SlowLine => Ok(text),
             Kind::Clock => {
-                let hours = draw_between(draw, 1, 1000);
+                let hours = map_to_range(draw, 1, 1000);
                 self.servers[victim].kill()?;
                 self.servers[victim].start(&self.settings, Clock::Ahead(hours * 3600))?;
                 Ok(format!("set {name}'s clock {hours} h ahead"))
             }
             Kind::Rolling => Ok("restart the servers one at a time".to_owned()),
             Kind::SlowDisk => {
-                let writes = draw_between(draw, 3, 60);
+                let writes = map_to_range(draw, 3, 60);
                 if let (Some(throttle), Some(process)) = (&self.throttle, self.servers[victim].pid()) {
                     throttle.throttle(process, writes)?;
                 }
@@ -228,7 +236,7 @@ impl Testbed {
             Kind::CopiedFolder => {
                 let is_clone = draw.is_multiple_of(2);
                 let mut copy = self.servers[victim].copy(&self.settings, is_clone)?;
-                copy.start(&self.settings, Clock::Usual)?;
+                copy.start(&self.settings, Clock::Normal)?;
                 self.copies.insert(number, copy);
                 let action = if is_clone { "clone the disk" } else { "copy the folder" };
                 Ok(format!("{action} of {name}, and run the copy alongside the original"))
@@ -236,7 +244,7 @@ impl Testbed {
             Kind::DamagedSnapshot => {
                 self.servers[victim].kill()?;
                 damage_snapshot(&self.servers[victim].disk(&self.settings).join(name))?;
-                self.servers[victim].start(&self.settings, Clock::Usual)?;
+                self.servers[victim].start(&self.settings, Clock::Normal)?;
                 Ok(format!("damage {name}'s newest snapshot"))
             }
             // These proceed step by step.
@@ -250,7 +258,7 @@ impl Testbed {
         let server = &mut self.servers[victim];
         if restarts {
             server.kill()?;
-            server.start(&self.settings, Clock::Usual)?;
+            server.start(&self.settings, Clock::Normal)?;
         }
         let suffix = if restarts { ", which restarts" } else { "" };
         Ok(format!("fill the disk on {}{suffix}", server.name()))
@@ -267,19 +275,19 @@ impl Testbed {
         self.network.end(number)?;
         match planned.kind {
             Kind::Kill if affects_all => {
-                self.servers.iter_mut().try_for_each(|server| server.start(&self.settings, Clock::Usual))
+                self.servers.iter_mut().try_for_each(|server| server.start(&self.settings, Clock::Normal))
             }
-            Kind::Kill | Kind::Vanish => self.servers[victim].start(&self.settings, Clock::Usual),
+            Kind::Kill | Kind::Vanish => self.servers[victim].start(&self.settings, Clock::Normal),
             Kind::Pause => self.servers[victim].resume(),
             Kind::Clock => {
                 self.servers[victim].kill()?;
-                self.servers[victim].start(&self.settings, Clock::Usual)
+                self.servers[victim].start(&self.settings, Clock::Normal)
             }
             Kind::Members => {
                 self.removals.get(&number).inspect(|removal| removal.request_rejoin());
                 Ok(())
             }
-            Kind::LostDisk | Kind::OutdatedCopy => self.replace(&loss.lost(), true),
+            Kind::LostDisk | Kind::OutdatedCopy => self.replace(&loss.lost_servers(), true),
             Kind::CopiedFolder => self.end_copy(number, planned.draw.is_multiple_of(2)),
             Kind::DamagedSnapshot if self.servers[victim].pid().is_none() => self.replace(&[victim], true),
             Kind::SlowDisk => self.throttle.as_ref().map_or(Ok(()), DiskThrottle::release),
@@ -287,14 +295,14 @@ impl Testbed {
                 self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::clear)?;
                 self.servers[victim].disk_cleared = Some(Instant::now());
                 // It may have stopped because of the full disk.
-                self.servers[victim].start(&self.settings, Clock::Usual)
+                self.servers[victim].start(&self.settings, Clock::Normal)
             }
             // A server that has not stopped by now has timed out, so kill it.
             Kind::Rolling => self.servers.iter_mut().try_for_each(|server| {
                 if server.stop_requested {
                     server.kill()?
                 }
-                server.start(&self.settings, Clock::Usual)
+                server.start(&self.settings, Clock::Normal)
             }),
             _ => Ok(()),
         }
@@ -322,8 +330,8 @@ impl Testbed {
         }
         for active in self.active.iter_mut().filter(|active| active.planned.kind == Kind::Rolling) {
             let turn = (now_ms.saturating_sub(active.planned.at_ms) / ROLLING_STEP_MS) as usize;
-            if turn < self.servers.len() && active.turn != Some(turn) {
-                active.turn = Some(turn);
+            if turn < self.servers.len() && active.restarting_server != Some(turn) {
+                active.restarting_server = Some(turn);
                 self.servers[turn].request_stop();
             }
         }
@@ -352,7 +360,7 @@ impl Testbed {
                     self.failures.push(format!("{} {failure} ({status}): {errors}", server.name()));
                 }
             }
-            server.start(&self.settings, Clock::Usual)?;
+            server.start(&self.settings, Clock::Normal)?;
         }
         Ok(())
     }
@@ -360,16 +368,16 @@ impl Testbed {
     /// Performs the disk loss steps that are due.
     fn run_due_steps(&mut self, active: &mut ActiveFault, now_ms: u64) -> io::Result<()> {
         let planned = active.planned;
-        let thousandths =
+        let progress_per_mille =
             now_ms.saturating_sub(planned.at_ms).saturating_mul(1000) / planned.duration_ms.max(1);
         while let Some((_, action, slot)) =
-            active.loss.steps.get(active.steps_done).copied().filter(|(at, ..)| *at <= thousandths)
+            active.loss.steps.get(active.steps_done).copied().filter(|(at, ..)| *at <= progress_per_mille)
         {
             active.steps_done += 1;
             let server = &mut self.servers[slot];
             match action {
                 Action::Kill => server.kill()?,
-                Action::Start => server.start(&self.settings, Clock::Usual)?,
+                Action::Start => server.start(&self.settings, Clock::Normal)?,
                 Action::Pause => server.pause()?,
                 Action::Resume => server.resume()?,
                 Action::Copy => server.store_copy(&self.settings)?,
@@ -386,7 +394,7 @@ impl Testbed {
                     self.lose_disk(slot)?
                 }
             }
-            if planned.kind == Kind::LostMajority && active.loss.lost().last() == Some(&slot) {
+            if planned.kind == Kind::LostMajority && active.loss.lost_servers().last() == Some(&slot) {
                 self.majority_lost_at.get_or_insert_with(Instant::now);
             }
         }
@@ -411,7 +419,7 @@ impl Testbed {
             self.lose_disk(*slot)?;
             self.last_id += 1;
             self.servers[*slot].replace(Id(self.last_id), swap_member);
-            self.servers[*slot].start(&self.settings, Clock::Usual)?;
+            self.servers[*slot].start(&self.settings, Clock::Normal)?;
         }
         Ok(())
     }

@@ -28,19 +28,19 @@ impl From<io::Error> for RunError {
 /// Paces the main loop, and measures how long this process goes unscheduled.
 pub(crate) struct Ticker<'a> {
     interrupted: &'a AtomicBool,
-    last: Instant,
+    last_tick: Instant,
     pub(crate) unscheduled: Duration,
 }
 
 impl Ticker<'_> {
     pub(crate) fn new(interrupted: &AtomicBool) -> Ticker<'_> {
-        Ticker { interrupted, last: Instant::now(), unscheduled: Duration::ZERO }
+        Ticker { interrupted, last_tick: Instant::now(), unscheduled: Duration::ZERO }
     }
 
     pub(crate) fn next(&mut self) -> Result<(), RunError> {
         thread::sleep(TICK_INTERVAL);
-        self.unscheduled = self.unscheduled.max(self.last.elapsed().saturating_sub(TICK_INTERVAL));
-        self.last = Instant::now();
+        self.unscheduled = self.unscheduled.max(self.last_tick.elapsed().saturating_sub(TICK_INTERVAL));
+        self.last_tick = Instant::now();
         if self.interrupted.load(Ordering::Relaxed) { Err(RunError::Interrupted) } else { Ok(()) }
     }
 }

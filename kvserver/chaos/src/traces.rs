@@ -49,11 +49,11 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults> {
     let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
     let event = Event::RunEnd { records: records.len() as u64, completed: true };
     records.push(Record { at, t_ns, event, state: None, cause: None, clock: None });
-    let mut offline = Offline::merging(header);
+    let mut offline_judge = Offline::merging(header);
     for (line, record) in (1..).zip(&records) {
-        offline.push(line, record.clone());
+        offline_judge.push(line, record.clone());
     }
-    let (verdicts, _) = offline.finish(false);
+    let (verdicts, _) = offline_judge.finish(false);
     let mut results = RuleResults::default();
     let witness_stamps: Vec<Stamp> =
         verdicts.failed().flat_map(|violation| &violation.witnesses).map(|witness| witness.at).collect();

@@ -99,12 +99,12 @@ pub(crate) async fn join(app: App, uri: Uri, body: Bytes) -> Result<Response, Ap
             r#"expected {{"node_id":"s4","address":"10.0.0.4:7001"}}, with "instead_of":"s3" to replace a server: {error}"#
         ))
     })?;
-    let newcomer = resolve_server(&app, &node_id).await?;
+    let new_server = resolve_server(&app, &node_id).await?;
     let replaced = match &instead_of {
         Some(replaced) => Some(resolve_server(&app, replaced).await?),
         None => None,
     };
-    let call = app.node.join(context(), newcomer, address, replaced);
+    let call = app.node.join(context(), new_server, address, replaced);
     change_response(&app, app.await_response(call).await?).await
 }
 
@@ -209,7 +209,7 @@ impl App {
 
 /// Creates a join token.
 pub(crate) async fn token(app: App) -> Result<Response, ApiError> {
-    const SECONDS: u64 = 3_600;
-    let token = app.await_response(app.node.join_token(context(), SECONDS)).await??;
-    Ok(json(StatusCode::OK, &serde_json::json!({"token": token.to_text(), "seconds": SECONDS})))
+    const TOKEN_TTL_SECONDS: u64 = 3_600;
+    let token = app.await_response(app.node.join_token(context(), TOKEN_TTL_SECONDS)).await??;
+    Ok(json(StatusCode::OK, &serde_json::json!({"token": token.to_text(), "seconds": TOKEN_TTL_SECONDS})))
 }

@@ -15,11 +15,11 @@ use axum::response::Response;
 const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
 
 /// Returns whether [`check`] would pass the request on unchanged. Skipping it saves several allocations.
-pub(crate) fn is_ordinary(request: &Request) -> bool {
-    !CONDITIONS.iter().any(|name| request.headers().contains_key(name)) && !reads_with_body(request)
+pub(crate) fn can_skip_check(request: &Request) -> bool {
+    !CONDITIONS.iter().any(|name| request.headers().contains_key(name)) && !is_read_with_body(request)
 }
 
-fn reads_with_body(request: &Request) -> bool {
+fn is_read_with_body(request: &Request) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD) && !request.body().is_end_stream()
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Resp
              exist, use {{\"if\":null}}"
         )));
     }
-    if !reads_with_body(&request) {
+    if !is_read_with_body(&request) {
         return Ok(next.run(request).await);
     }
     let (parts, body) = request.into_parts();

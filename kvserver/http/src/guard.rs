@@ -45,8 +45,8 @@ pub(crate) struct Guard {
 impl Guard {
     /// Creates the guard for a socket. On a socket that other machines can reach, the configured names are enforced
     /// only if the socket gives access to keys, because Prometheus and orchestrators use their own host names.
-    pub(crate) fn for_socket(address: SocketAddr, hosts: Arc<Hosts>, only_health: bool) -> Guard {
-        let is_restricted = address.ip().is_loopback() || (!only_health && !hosts.0.is_empty());
+    pub(crate) fn for_socket(address: SocketAddr, hosts: Arc<Hosts>, health_only: bool) -> Guard {
+        let is_restricted = address.ip().is_loopback() || (!health_only && !hosts.0.is_empty());
         Guard { is_restricted, hosts }
     }
 

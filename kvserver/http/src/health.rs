@@ -78,7 +78,7 @@ pub(crate) async fn health(app: App) -> Result<Response, ApiError> {
     }
     let status = app.status().await?;
     let checks = app.checks().await?;
-    let ready = checks.iter().all(passes);
+    let ready = checks.iter().all(is_passing);
     let problems = checks.into_iter().filter_map(|check| check.problem).collect();
     Ok(json(StatusCode::OK, &Health { alive: true, ready, problems, index: status.applied_index }))
 }
@@ -93,11 +93,11 @@ pub(crate) async fn alive(app: App) -> Result<Response, ApiError> {
 pub(crate) async fn ready(app: App, uri: Uri) -> Result<Response, ApiError> {
     let verbose = Query::parse(&uri, &["verbose"])?.verbose;
     let checks = app.checks().await?;
-    let ready = checks.iter().all(passes);
+    let ready = checks.iter().all(is_passing);
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let mut report = String::new();
-    for check in checks.iter().filter(|check| verbose || !passes(check)) {
-        let sign = if passes(check) { '+' } else { '-' };
+    for check in checks.iter().filter(|check| verbose || !is_passing(check)) {
+        let sign = if is_passing(check) { '+' } else { '-' };
         let detail = check.problem.as_deref().unwrap_or("ok");
         writeln!(report, "[{sign}] {}: {detail}", check.name).expect("writing to a string cannot fail");
     }
@@ -120,7 +120,7 @@ pub(crate) async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Ap
 }
 
 /// Returns whether this check result allows the server to serve requests.
-fn passes(check: &Check) -> bool {
+fn is_passing(check: &Check) -> bool {
     check.problem.is_none() || check.harmless
 }
 

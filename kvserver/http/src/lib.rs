@@ -56,7 +56,7 @@ struct App {
     imports: std::sync::Arc<tokio::sync::Semaphore>,
 }
 
-/// Returns all routes. Without `checks`, they accept only [ordinary](conditions::is_ordinary) requests.
+/// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check) requests.
 fn router(app: App, checks: bool) -> Router {
     let conditions = axum::middleware::from_fn_with_state(app.clone(), conditions::check);
     let routes = Router::new()

@@ -42,9 +42,9 @@ impl ListenAddress {
     pub fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
         let addresses: Vec<SocketAddr> = self.address.to_socket_addrs()?.collect();
         match addresses.iter().find(|address| self.loopback_only && !address.ip().is_loopback()) {
-            Some(external) => Err(io::Error::new(
+            Some(external_address) => Err(io::Error::new(
                 ErrorKind::PermissionDenied,
-                format!("{} is reachable from other machines", external.ip()),
+                format!("{} is reachable from other machines", external_address.ip()),
             )),
             None if addresses.is_empty() => {
                 Err(io::Error::new(ErrorKind::NotFound, "the host name has no address"))
@@ -74,7 +74,7 @@ impl ListenAddress {
     fn poll_dns(&self, mut known: Vec<SocketAddr>, sender: &mpsc::UnboundedSender<TcpListener>) {
         let mut last_problem = None;
         while !sender.is_closed() {
-            let problem = self.open_new(&mut known, sender).err().map(|error| error.to_string());
+            let problem = self.open_new_sockets(&mut known, sender).err().map(|error| error.to_string());
             if let Some(reason) = problem.as_ref().filter(|_| problem != last_problem) {
                 tracing::warn!("cannot listen on a new address for {}: {reason}", self.address);
             }
@@ -84,7 +84,7 @@ impl ListenAddress {
     }
 
     /// Opens a socket on each new address.
-    fn open_new(
+    fn open_new_sockets(
         &self,
         known: &mut Vec<SocketAddr>,
         sender: &mpsc::UnboundedSender<TcpListener>,

@@ -235,7 +235,7 @@ async fn serve(
         let tls = tls.clone();
         let watcher = graceful.watcher();
         tokio::spawn(async move {
-            let serving = async {
+            let serve_future = async {
                 match tls {
                     None => serve_connection(stream, context, watcher).await,
                     Some(tls) => {
@@ -258,7 +258,7 @@ async fn serve(
             tokio::select! {
                 biased;
                 () = slot.evicted() => {}
-                () = serving => {}
+                () = serve_future => {}
             }
         });
     }
@@ -297,7 +297,7 @@ impl ConnectionContext {
         };
         let request = request.map(Body::new);
         // The checks also make clients without a certificate log in, whichever route they request.
-        let is_ordinary = conditions::is_ordinary(&request) && !self.client.channel.is_unproven();
+        let is_ordinary = conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
         let mut routes = {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
             if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }

@@ -22,12 +22,12 @@ fn service_json(name: &str, address: &str) -> Value {
     object!({ "name": name, "address": address })
 }
 
-fn not_registered(name: &str, address: &str) -> ApiError {
+fn not_registered_error(name: &str, address: &str) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, services::not_registered_message(name, address))
 }
 
 /// Returns the pairs under these keys, and the revision of the read.
-async fn registered(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiError> {
+async fn read_registrations(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiError> {
     let answer = find(app, Read::of(keys), Consistency::Strong).await?;
     let Done::Read(read_result) = answer.done else { unreachable!("a read returns pairs") };
     Ok((answer.revision, read_result.pairs))
@@ -35,13 +35,13 @@ async fn registered(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiE
 
 /// Returns the lease attached to a registered address.
 async fn lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
-    let (_, pairs) = registered(app, Keys::One(services::key(name, address).as_str().into())).await?;
-    pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered(name, address))
+    let (_, pairs) = read_registrations(app, Keys::One(services::key(name, address).as_str().into())).await?;
+    pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered_error(name, address))
 }
 
 async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
     Query::parse(uri, &[])?;
-    let (revision, pairs) = registered(app, services::keys(name)).await?;
+    let (revision, pairs) = read_registrations(app, services::keys(name)).await?;
     let entries = pairs.iter().filter_map(|pair| services::parse_key(&pair.key));
     let entries: Vec<Value> = entries.map(|(name, address)| service_json(&name, &address)).collect();
     Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": entries })))
@@ -98,7 +98,7 @@ pub(crate) async fn renew(
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     let seconds = seconds.first().copied().filter(|seconds| *seconds > 0);
     let mut response = service_json(&name, &address);
-    response["seconds"] = seconds.ok_or_else(|| not_registered(&name, &address))?.into();
+    response["seconds"] = seconds.ok_or_else(|| not_registered_error(&name, &address))?.into();
     Ok(json(StatusCode::OK, &response))
 }
 
@@ -111,7 +111,7 @@ pub(crate) async fn health(
     Query::parse(&uri, &[])?;
     let lease = lease(&app, &name, &address).await?;
     let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
-    let (remaining, seconds) = remaining.ok_or_else(|| not_registered(&name, &address))?;
+    let (remaining, seconds) = remaining.ok_or_else(|| not_registered_error(&name, &address))?;
     let mut response = service_json(&name, &address);
     (response["seconds"], response["left"]) = (seconds.into(), remaining.into());
     Ok(json(StatusCode::OK, &response))
@@ -125,7 +125,7 @@ pub(crate) async fn deregister(
     Query::parse_for_write(&uri)?;
     let answer = execute(&app, services::deregister(&name, &address)).await?;
     match answer.done {
-        Done::Delete(0, _) => Err(not_registered(&name, &address)),
+        Done::Delete(0, _) => Err(not_registered_error(&name, &address)),
         _ => Ok(json(StatusCode::OK, &service_json(&name, &address))),
     }
 }

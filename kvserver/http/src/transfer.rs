@@ -49,7 +49,7 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     }
     let mut prologue = Vec::new();
     let export = Export::begin(read_info.index, &mut prologue);
-    let state = Some((export, first, prologue, Stage { others: false, texts: true }));
+    let state = Some((export, first, prologue, Stage { needs_binary_pass: false, is_text_pass: true }));
     let pages = futures::stream::try_unfold(state, move |state| {
         let app = app.clone();
         let prefix = prefix.clone();
@@ -57,11 +57,11 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
             let Some((mut export, current_page, mut json, mut stage)) = state else { return Ok(None) };
             stage.write(&current_page.pairs, start_revision, &mut export, &mut json);
             let after = current_page.pairs.last().filter(|_| current_page.more).map(|pair| pair.key.clone());
-            if after.is_none() && !(stage.texts && stage.others) {
+            if after.is_none() && !(stage.is_text_pass && stage.needs_binary_pass) {
                 export.end(&mut json);
                 return Ok(Some((Bytes::from(json), None)));
             }
-            stage.texts &= after.is_some();
+            stage.is_text_pass &= after.is_some();
             let next = page(&app, &prefix, after, consistency).await;
             let next = next.map_err(|error| io::Error::other(format!("{error:?}")))?;
             Ok::<_, io::Error>(Some((Bytes::from(json), Some((export, next, Vec::new(), stage)))))
@@ -76,18 +76,18 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
 /// The stage of an export. The first pass writes the text pairs. A second pass, if needed, writes the pairs that are
 /// empty or not text.
 struct Stage {
-    texts: bool,
-    others: bool,
+    is_text_pass: bool,
+    needs_binary_pass: bool,
 }
 
 impl Stage {
     fn write(&mut self, pairs: &[Pair], start_revision: Revision, export: &mut Export, json: &mut Vec<u8>) {
         for pair in pairs {
             match pair.text().filter(|(_, value)| !value.is_empty()) {
-                Some((key, value)) if self.texts => export.add(key, value, json),
+                Some((key, value)) if self.is_text_pass => export.add(key, value, json),
                 // Already exported, unless it became text after the export began.
                 Some(_) if pair.modified <= start_revision => {}
-                _ if self.texts => self.others = true,
+                _ if self.is_text_pass => self.needs_binary_pass = true,
                 _ => export.add_other(&pair.key, &pair.value, pair.modified, json),
             }
         }
@@ -159,7 +159,7 @@ async fn write_all(
         );
     });
     // When writing ends, the channel closes. This stops the parser, and with it the task that feeds the parser.
-    let writing = async move {
+    let write_loop = async move {
         while let Some(batch) = batches.recv().await {
             let (batch, mut binary) =
                 batch.map_err(|error| ApiError::bad_request(format!("cannot import the data: {error}")))?;
@@ -179,7 +179,7 @@ async fn write_all(
         }
         Ok(())
     };
-    futures::join!(feed(body, chunk_sender, app.limits.body), writing).1
+    futures::join!(feed(body, chunk_sender, app.limits.body), write_loop).1
 }
 
 /// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty value and rejects all

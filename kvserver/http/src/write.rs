@@ -73,10 +73,11 @@ pub(crate) fn parse_write(body: &[u8], content_type: Option<&str>) -> Result<Wri
     let content_type = content_type.unwrap_or_default();
     let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let is_declared_json = kind == "application/json" || kind.ends_with("+json");
-    let is_undeclared = !is_declared_json && !kind.starts_with("text/") && kind != "application/octet-stream";
+    let is_type_undeclared =
+        !is_declared_json && !kind.starts_with("text/") && kind != "application/octet-stream";
     let json = strip_bom(body);
     let starts_like_json = json.trim_ascii_start().first() == Some(&b'{');
-    if is_declared_json || (is_undeclared && starts_like_json) {
+    if is_declared_json || (is_type_undeclared && starts_like_json) {
         parse_json_body(json, is_declared_json)
     } else {
         Ok(Write::Put(body.into()))

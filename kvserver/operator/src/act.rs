@@ -154,7 +154,7 @@ async fn write_record(
 ) -> Result<(), StepError> {
     let text = serde_json::to_string(record).map_err(|error| StepError::Transient(error.to_string()))?;
     let empty_map =
-        || ConfigMap { metadata: objects.kept_metadata(&objects.record_name()), ..ConfigMap::default() };
+        || ConfigMap { metadata: objects.retained_metadata(&objects.record_name()), ..ConfigMap::default() };
     let mut map = observation.record.clone().unwrap_or_else(empty_map);
     map.labels_mut().insert(cluster_key(), objects.name());
     let entries = [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];

@@ -131,7 +131,7 @@ async fn get_or_create(
     contents: impl FnOnce() -> io::Result<SecretData>,
 ) -> Result<Secret, StepError> {
     let name = &format!("{}-{suffix}", objects.name());
-    let metadata = objects.kept_metadata(name);
+    let metadata = objects.retained_metadata(name);
     if let Some(mut secret) = api.get::<Secret>(name).await? {
         let files: Vec<&str> = secret.data.iter().flatten().map(|(file, _)| file.as_str()).collect();
         let is_legacy =

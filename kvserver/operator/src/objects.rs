@@ -7,7 +7,7 @@ mod pods;
 
 use crate::api::cluster_key;
 use crate::plan::Template;
-use crate::resource::{GROUP, RaftCluster, is_for_lessons};
+use crate::resource::{GROUP, RaftCluster, is_lesson_mode};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -48,7 +48,7 @@ pub(crate) fn server_key() -> String {
 
 /// Returns the name of the server binary.
 fn program() -> &'static str {
-    if is_for_lessons() { "kvserver-lesson" } else { "kvserver" }
+    if is_lesson_mode() { "kvserver-lesson" } else { "kvserver" }
 }
 
 /// The objects of one cluster.
@@ -119,7 +119,7 @@ impl<'a> Objects<'a> {
 
     /// Returns the cluster name that the servers use. For a lesson, the name includes the mode.
     pub(crate) fn cluster_name(&self) -> String {
-        if is_for_lessons() { format!("{}-{}", self.resource.spec.mode, self.name()) } else { self.name() }
+        if is_lesson_mode() { format!("{}-{}", self.resource.spec.mode, self.name()) } else { self.name() }
     }
 
     /// Returns the name of a server's pod and volume.
@@ -173,7 +173,7 @@ impl<'a> Objects<'a> {
     }
 
     /// Returns the metadata of an object that outlives the resource.
-    pub(crate) fn kept_metadata(&self, name: &str) -> ObjectMeta {
+    pub(crate) fn retained_metadata(&self, name: &str) -> ObjectMeta {
         from_json(json!({ "name": name, "labels": self.labels(None) }))
     }
 
@@ -269,8 +269,13 @@ impl<'a> Objects<'a> {
         let name = self.name();
         let namespace = self.resource.namespace().unwrap_or_default();
         let qualified_names = |host: String| {
-            let in_namespace = format!("{host}.{namespace}");
-            [format!("{in_namespace}.svc.cluster.local"), format!("{in_namespace}.svc"), in_namespace, host]
+            let namespaced_host = format!("{host}.{namespace}");
+            [
+                format!("{namespaced_host}.svc.cluster.local"),
+                format!("{namespaced_host}.svc"),
+                namespaced_host,
+                host,
+            ]
         };
         let hosts = [format!("{name}-http"), format!("{name}-etcd"), format!("{server}.{}", self.subdomain)];
         ["localhost", "127.0.0.1"]

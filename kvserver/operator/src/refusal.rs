@@ -186,11 +186,11 @@ pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
     {
         Some(Failure::Crash)
     } else {
-        unscheduled(pod).map(|_| Failure::Placement)
+        scheduling_problem(pod).map(|_| Failure::Placement)
     }
 }
 
-fn unscheduled(pod: &Pod) -> Option<&str> {
+fn scheduling_problem(pod: &Pod) -> Option<&str> {
     let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
     let text = conditions
         .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?
@@ -229,7 +229,7 @@ pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
         let waiting = state.waiting.as_ref()?;
         waiting.message.as_deref().or(waiting.reason.as_deref())
     });
-    let lines = exit_reason.or(waiting).or_else(|| unscheduled(pod))?.trim().lines();
+    let lines = exit_reason.or(waiting).or_else(|| scheduling_problem(pod))?.trim().lines();
     // A hint may follow the error.
     Some(one_line(lines.clone().rfind(|line| line.starts_with("error")).or(lines.last())?))
 }

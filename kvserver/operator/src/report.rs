@@ -22,50 +22,54 @@ fn names(servers: &[Server]) -> String {
 pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<StepMessage> {
     let record = observation.observed.record.as_ref();
     let newcomer = record.and_then(|record| record.newcomer);
-    let single = |name, text: String| vec![(name, text)];
+    let single_message = |name, text: String| vec![(name, text)];
     let step_name = |server: &Server| {
         if newcomer.is_some_and(|newcomer| newcomer.server == *server) { "AddLearner" } else { NO_STEP }
     };
     match step {
         Step::Write(next) => record_change_messages(record, next, observation),
-        Step::CreateVolume(server) => single(step_name(server), format!("Creating the volume for {server}")),
-        Step::CreatePod(server, _) => single(step_name(server), format!("Starting {server}")),
+        Step::CreateVolume(server) => {
+            single_message(step_name(server), format!("Creating the volume for {server}"))
+        }
+        Step::CreatePod(server, _) => single_message(step_name(server), format!("Starting {server}")),
         Step::DeletePod(server) | Step::Interrupt(server) => {
             let cluster = observation.observed.cluster.as_ref();
             if cluster.is_some_and(|cluster| cluster.voters.contains(server)) {
-                single("Restart", format!("Restarting {server} to apply changes"))
+                single_message("Restart", format!("Restarting {server} to apply changes"))
             } else {
-                single(NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
+                single_message(NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
             }
         }
         Step::DeleteVolume(server)
             if observation.observed.volumes.get(server).is_some_and(|volume| volume.outdated) =>
         {
-            single(
+            single_message(
                 NO_STEP,
                 format!("Deleting the unused volume for {server}, because spec.storage has changed"),
             )
         }
         Step::DeleteVolume(server) => {
-            single(NO_STEP, format!("Deleting the volume for {server}, which has left the cluster"))
+            single_message(NO_STEP, format!("Deleting the volume for {server}, which has left the cluster"))
         }
         Step::Transfer { from, to } => {
-            single("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
+            single_message("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
         }
-        Step::Join(server, _) => single("AddLearner", format!("Adding {server} to the cluster")),
-        Step::Remove(server) => single(
+        Step::Join(server, _) => single_message("AddLearner", format!("Adding {server} to the cluster")),
+        Step::Remove(server) => single_message(
             "EnterJoint",
             format!(
                 "Removing {server}: decisions need a majority of both the old and the new configuration until the \
                  change is complete"
             ),
         ),
-        Step::Bootstrap(lost) => single(
+        Step::Bootstrap(lost) => single_message(
             NO_STEP,
             format!("Creating the cluster without {}, whose volumes were lost before bootstrap", names(lost)),
         ),
-        Step::CheckImage => single("CheckImage", "Checking the new image".to_owned()),
-        Step::Backup => single("Backup", "Taking a backup before restarting the first server".to_owned()),
+        Step::CheckImage => single_message("CheckImage", "Checking the new image".to_owned()),
+        Step::Backup => {
+            single_message("Backup", "Taking a backup before restarting the first server".to_owned())
+        }
         Step::Recover(server) => {
             let reason = observation
                 .recovery
@@ -73,17 +77,18 @@ pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<Ste
                 .and_then(pod_problem)
                 .map(|reason| format!(": {reason}"))
                 .unwrap_or_default();
-            single("Recover", format!("Creating a new cluster from {server}'s volume{reason}"))
+            single_message("Recover", format!("Creating a new cluster from {server}'s volume{reason}"))
         }
-        Step::Wait(wait_reason @ WaitReason::Starting(server)) => {
-            single(step_name(server), wait_message(wait_reason).1 + &wait_details(wait_reason, observation))
-        }
-        Step::Wait(wait_reason) => single(
+        Step::Wait(wait_reason @ WaitReason::Starting(server)) => single_message(
+            step_name(server),
+            wait_message(wait_reason).1 + &wait_details(wait_reason, observation),
+        ),
+        Step::Wait(wait_reason) => single_message(
             wait_message(wait_reason).0,
             wait_message(wait_reason).1 + &wait_details(wait_reason, observation),
         ),
-        Step::Stop(problem) => single(NO_STEP, explain_problem(problem, observation).message),
-        Step::Done => single(NO_STEP, "The cluster is up to date".to_owned()),
+        Step::Stop(problem) => single_message(NO_STEP, explain_problem(problem, observation).message),
+        Step::Done => single_message(NO_STEP, "The cluster is up to date".to_owned()),
     }
 }
 

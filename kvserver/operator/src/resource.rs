@@ -83,23 +83,23 @@ pub const SAFE: &str = "safe";
 /// The modes for lessons.
 const UNSAFE_MODES: [&str; 2] = ["unsafe-early-vote", "unsafe-no-joint"];
 
-static FOR_LESSONS: AtomicBool = AtomicBool::new(false);
+static LESSON_MODE: AtomicBool = AtomicBool::new(false);
 
 /// Switches this operator to managing lessons only. Must be called before any cluster is observed.
 pub fn enable_lesson_mode() {
-    FOR_LESSONS.store(true, Ordering::Relaxed);
+    LESSON_MODE.store(true, Ordering::Relaxed);
 }
 
 /// Returns whether this operator is in lesson mode.
-pub(crate) fn is_for_lessons() -> bool {
-    FOR_LESSONS.load(Ordering::Relaxed)
+pub(crate) fn is_lesson_mode() -> bool {
+    LESSON_MODE.load(Ordering::Relaxed)
 }
 
 impl Spec {
     /// Returns the reason, if any, why this operator does not support the cluster's mode.
     pub(crate) fn mode_error(&self) -> Option<String> {
         let mode = &self.mode;
-        match is_for_lessons() {
+        match is_lesson_mode() {
             false if mode != SAFE => Some(format!(
                 "mode `{mode}` loses data, and this operator supports only `{SAFE}`. For a lesson, create a \
                  RaftLesson"
@@ -179,7 +179,7 @@ impl Resource for RaftCluster {
     type Scope = NamespaceResourceScope;
 
     fn kind(_: &()) -> Cow<'_, str> {
-        if is_for_lessons() { "RaftLesson" } else { "RaftCluster" }.into()
+        if is_lesson_mode() { "RaftLesson" } else { "RaftCluster" }.into()
     }
 
     fn group(_: &()) -> Cow<'_, str> {
@@ -191,7 +191,7 @@ impl Resource for RaftCluster {
     }
 
     fn plural(_: &()) -> Cow<'_, str> {
-        if is_for_lessons() { "raftlessons" } else { "raftclusters" }.into()
+        if is_lesson_mode() { "raftlessons" } else { "raftclusters" }.into()
     }
 
     fn meta(&self) -> &ObjectMeta {

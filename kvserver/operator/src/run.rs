@@ -31,15 +31,17 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// # Errors
 /// Returns an error if the resource type is not installed or permissions are missing.
 pub async fn run(api: Api) -> Result<(), StepError> {
-    let mut managed: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
+    let mut cluster_tasks: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
     loop {
         match api.list::<RaftCluster>("").await {
             Ok(clusters) => {
-                managed.retain(|_, task| !task.is_finished());
+                cluster_tasks.retain(|_, task| !task.is_finished());
                 for cluster in clusters {
                     let name = cluster.name_any();
                     let uid = cluster.uid().unwrap_or_default();
-                    managed.entry(uid.clone()).or_insert_with(|| spawn_local(manage(api.clone(), name, uid)));
+                    cluster_tasks
+                        .entry(uid.clone())
+                        .or_insert_with(|| spawn_local(manage(api.clone(), name, uid)));
                 }
             }
             Err(StepError::Kubernetes(error)) if has_status(&error, 404) => {
@@ -60,7 +62,7 @@ struct RoundState {
     /// The generation of the spec to which the following fields apply.
     generation: Option<i64>,
     /// The step that failed in the last round and has been reported.
-    failed: Option<Step>,
+    failed_step: Option<Step>,
     /// The servers whose pods Kubernetes has refused, and when it last did.
     refused_pods: BTreeMap<Server, (StepRefusal, Instant)>,
 }
@@ -168,7 +170,7 @@ async fn run_round(
     let mut objects = Objects::new(&resource);
     let desired_state = desired(cluster, &objects)?;
     if round_state.generation != cluster.metadata.generation {
-        (round_state.generation, round_state.failed) = (cluster.metadata.generation, None);
+        (round_state.generation, round_state.failed_step) = (cluster.metadata.generation, None);
         round_state.refused_pods.clear();
     }
     let record = read_record(api, &mut objects).await?;
@@ -181,9 +183,9 @@ async fn run_round(
     round_state.refused_pods.retain(|server, (_, refused_at)| {
         !observation.pods.contains_key(server) && refused_at.elapsed() < 3 * RETRY_INTERVAL
     });
-    let recent =
+    let recent_refusals =
         round_state.refused_pods.iter().filter(|(_, (_, refused_at))| refused_at.elapsed() < RETRY_INTERVAL);
-    observation.observed.refused = recent.map(|(server, _)| *server).collect();
+    observation.observed.refused = recent_refusals.map(|(server, _)| *server).collect();
     let step = plan(&observation.observed, &desired_state);
     let refusal = match (&step, round_state.refused_pods.values().next()) {
         (Step::Stop(problem), _) => Some(explain_problem(problem, &observation)),
@@ -208,7 +210,7 @@ async fn execute_and_report(
     let is_idle = matches!(step, Step::Wait(_) | Step::Stop(_) | Step::Done);
     let is_retry = match step {
         Step::CreatePod(server, _) if round_state.refused_pods.contains_key(server) => true,
-        _ => round_state.failed.take().as_ref() == Some(step),
+        _ => round_state.failed_step.take().as_ref() == Some(step),
     };
     if let (Some(refusal), Step::Wait(_)) = (&refusal, step) {
         messages = vec![(name, refusal.message.clone())];
@@ -242,6 +244,6 @@ async fn execute_and_report(
         Err(error) => (format!("{text}. Cannot proceed yet: {error}"), refusal),
     };
     publish(api, cluster, Some(round), (name, text), refusal.as_ref()).await?;
-    round_state.failed = Some(step.clone());
+    round_state.failed_step = Some(step.clone());
     Ok(STABLE_INTERVAL)
 }

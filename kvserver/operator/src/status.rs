@@ -6,7 +6,7 @@ use crate::observation::Observation;
 use crate::plan::{Stage, Step};
 use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, StepMessage};
-use crate::resource::{Condition, RaftCluster, SAFE, Status, is_for_lessons};
+use crate::resource::{Condition, RaftCluster, SAFE, Status, is_lesson_mode};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
@@ -24,7 +24,7 @@ pub(crate) async fn publish(
     let old = resource.status.clone().unwrap_or_default();
     let mut status = Status {
         phase: "Stopped".to_owned(),
-        mode: if is_for_lessons() { &resource.spec.mode } else { SAFE }.to_owned(),
+        mode: if is_lesson_mode() { &resource.spec.mode } else { SAFE }.to_owned(),
         step: step.to_owned(),
         observed_generation: resource.metadata.generation.unwrap_or_default(),
         message,
@@ -32,11 +32,11 @@ pub(crate) async fn publish(
     };
     if let Some((observation, step)) = round {
         let cluster = observation.observed.cluster.as_ref();
-        let founded =
+        let is_bootstrapped =
             observation.observed.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
         status.phase = match step {
             Step::Stop(_) => "Stopped",
-            _ if !founded => "Creating",
+            _ if !is_bootstrapped => "Creating",
             Step::Done => "Ready",
             _ => "Changing",
         }
@@ -44,7 +44,7 @@ pub(crate) async fn publish(
         status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
         status.leader =
             cluster.and_then(|cluster| cluster.leader).map(|leader| leader.to_string()).unwrap_or_default();
-        status.kept = kept(observation);
+        status.kept = retained_objects(observation);
     }
     if status.leader.is_empty() {
         status.leader = NO_STEP.to_owned();
@@ -89,7 +89,7 @@ fn size_warning(size: u8) -> Option<String> {
 }
 
 /// Lists the objects that would remain if the resource were deleted now.
-fn kept(observation: &Observation) -> Vec<String> {
+fn retained_objects(observation: &Observation) -> Vec<String> {
     let recorded = |server| observation.observed.record.as_ref()?.volumes.get(server);
     let volumes = observation.volumes.iter().map(|(server, claim)| {
         let purpose = if recorded(server) == claim.uid().as_ref() {
@@ -113,8 +113,8 @@ fn kept(observation: &Observation) -> Vec<String> {
         .collect()
 }
 
-fn condition(old: &Status, kind: &str, holds: bool, reason: &str, message: &str) -> Condition {
-    let status = if holds { "True" } else { "False" };
+fn condition(old: &Status, kind: &str, is_true: bool, reason: &str, message: &str) -> Condition {
+    let status = if is_true { "True" } else { "False" };
     let previous = old.conditions.iter().find(|previous| previous.kind == kind && previous.status == status);
     let changed_at =
         previous.map_or_else(|| now().to_string(), |previous| previous.last_transition_time.clone());

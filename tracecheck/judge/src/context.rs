@@ -26,7 +26,7 @@ pub(crate) use server::{DiskState, ServerView, Step, Trigger};
 use crate::order::{Admission, Order, StampError};
 use crate::quorum::ServerSet;
 use crate::wording::pluralize;
-use clusters::Parked;
+use clusters::InactiveCluster;
 use commits::Commits;
 use links::Links;
 use raftlab_types::sorted::SortedMap;
@@ -79,7 +79,7 @@ pub(crate) struct Context {
     pub(crate) shards: Shards,
     /// The group that the current record is about. Members, commits, logs and votes are those of this group.
     pub(crate) group: Option<GroupId>,
-    parked: SortedMap<GroupId, Parked>,
+    inactive_clusters: SortedMap<GroupId, InactiveCluster>,
     /// All servers in the run, including those that start later.
     pub(crate) all_servers: Vec<Server>,
     /// The servers simulated by the test.
@@ -114,7 +114,7 @@ impl Context {
             clients: Clients::default(),
             shards: Shards::default(),
             group: None,
-            parked: SortedMap::default(),
+            inactive_clusters: SortedMap::default(),
             all_servers: header.servers.clone(),
             scripted: ServerSet::from_slice(&header.scripted),
             servers: PerServer::default(),
@@ -147,7 +147,7 @@ impl Context {
         self.clients.observe(record);
         self.shards.observe(record);
         if let Event::GroupFormed { group, servers } = &record.event {
-            self.parked.get_or_insert_with(*group, || Parked::new(servers));
+            self.inactive_clusters.get_or_insert_with(*group, || InactiveCluster::new(servers));
         }
         self.select(self.shards.group_of(record));
         if let Some(server) = record.server() {
@@ -288,12 +288,12 @@ impl Context {
     }
 
     /// Returns the server that wrote this record, if the rules apply to it.
-    pub(crate) fn judged(&self, record: &Record) -> Option<Server> {
+    pub(crate) fn judged_server(&self, record: &Record) -> Option<Server> {
         record.server().filter(|server| self.is_judged(*server))
     }
 
     /// Whether the test simulates any server. Such a server's actions may go unrecorded.
-    pub(crate) fn has_scripted(&self) -> bool {
+    pub(crate) fn has_scripted_server(&self) -> bool {
         self.scripted != ServerSet::default()
     }
 
@@ -367,7 +367,7 @@ impl Context {
     }
 
     /// Describes a node's missing records. Returns `None` if none are known to be missing.
-    pub(crate) fn missing_from(&self, node: impl Into<Node>) -> Option<&str> {
+    pub(crate) fn describe_missing_from(&self, node: impl Into<Node>) -> Option<&str> {
         let node = node.into();
         self.gaps.get(&node).or_else(|| self.tails.get(&node)).map(String::as_str)
     }

@@ -183,7 +183,7 @@ impl Chain {
     }
 
     /// Returns the first position at which the clock's entry for another node reaches `count`.
-    fn first_reaching(&self, slot: usize, count: u64) -> Option<u64> {
+    fn first_position_reaching(&self, slot: usize, count: u64) -> Option<u64> {
         let mut low = 0;
         let mut high = self.changes.len();
         // The entries of a clock never decrease, so a binary search works.
@@ -221,11 +221,11 @@ fn raise(clock: &mut Vec<u64>, slot: usize, count: u64) -> bool {
     if clock.len() <= slot {
         clock.resize(slot + 1, 0);
     }
-    let increased = clock[slot] < count;
-    if increased {
+    let has_increased = clock[slot] < count;
+    if has_increased {
         clock[slot] = count;
     }
-    increased
+    has_increased
 }
 
 impl Order {
@@ -335,7 +335,7 @@ impl Order {
             return Some(index);
         }
         let from = self.slots.get(at.node)?;
-        self.chains.get(self.slots.get(node)?)?.first_reaching(from, index)
+        self.chains.get(self.slots.get(node)?)?.first_position_reaching(from, index)
     }
 
     /// Returns a record's vector clock, or `None` if the record was not admitted. For each node, the clock counts the

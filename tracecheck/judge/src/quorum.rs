@@ -109,8 +109,8 @@ impl Configuration {
         let shortfall_of = |voters: &ServerSet, half| {
             let actual = voters.intersection(granted).count();
             let total = voters.count();
-            let need = total / 2 + 1;
-            (actual < need).then_some(Shortfall { actual, required: need, total, voters: *voters, half })
+            let required = total / 2 + 1;
+            (actual < required).then_some(Shortfall { actual, required, total, voters: *voters, half })
         };
         if !self.is_joint() {
             return shortfall_of(&self.voters, None);

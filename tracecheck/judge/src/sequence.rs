@@ -151,8 +151,8 @@ impl<T> Sequencer<T> {
     fn release_orphaned(&mut self, opened: Stamp, release: &mut impl FnMut(T, Record)) {
         let node = opened.node;
         let range = Stamp { inc: 0, seq: 0, node }..Stamp { inc: opened.inc, seq: 0, node };
-        let waited: Vec<Stamp> = self.waiting.range(range).map(|(cause, _)| *cause).collect();
-        for cause in waited {
+        let awaited_causes: Vec<Stamp> = self.waiting.range(range).map(|(cause, _)| *cause).collect();
+        for cause in awaited_causes {
             if self.is_held(cause) {
                 continue;
             }

@@ -59,7 +59,7 @@ pub fn join_or(parts: &[String]) -> String {
 fn join_with(parts: &[String], conjunction: &str) -> String {
     match parts {
         [] => String::new(),
-        [only] => only.clone(),
+        [item] => item.clone(),
         [init @ .., last] => format!("{} {conjunction} {last}", init.join(", ")),
     }
 }
@@ -83,12 +83,13 @@ pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
     if first.chars().count().max(second.chars().count()) <= DIFF_CONTEXT_CHARS.0 + DIFF_CONTEXT_CHARS.1 {
         return (a.to_string(), b.to_string());
     }
-    let same = first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
-    let start = same.saturating_sub(DIFF_CONTEXT_CHARS.0);
+    let common_len = first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
+    let start = common_len.saturating_sub(DIFF_CONTEXT_CHARS.0);
     let part = |value: &str| {
-        let part: String = value.chars().skip(start).take(same - start + DIFF_CONTEXT_CHARS.1).collect();
+        let part: String =
+            value.chars().skip(start).take(common_len - start + DIFF_CONTEXT_CHARS.1).collect();
         let before = if start > 0 { "… " } else { "" };
-        let after = if value.chars().count() > same + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
+        let after = if value.chars().count() > common_len + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
         format!("{before}{part:?}{after}")
     };
     (part(first), part(second))

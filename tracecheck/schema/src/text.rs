@@ -79,14 +79,14 @@ impl<R: BufRead> Text<R> {
         first.drain(..mark);
         let bytes: Vec<u8> = first.iter().copied().filter(|byte| *byte != 0).collect();
         // Some programs still use classic Mac OS line endings.
-        let returns = !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
+        let has_cr_endings = !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
         let input = Cursor::new(first).chain(input);
-        Ok(if big_endian.is_none() && !returns {
+        Ok(if big_endian.is_none() && !has_cr_endings {
             State::Utf8(input)
         } else {
             let undecoded = Vec::new();
             let text = Vec::new();
-            State::Other(Converted { input, big_endian, returns, undecoded, text, used: 0 })
+            State::Other(Converted { input, big_endian, has_cr_endings, undecoded, text, consumed: 0 })
         })
     }
 }
@@ -109,7 +109,7 @@ impl<R: BufRead> BufRead for Text<R> {
         match &mut self.0 {
             State::New(_) => {}
             State::Utf8(input) => input.consume(count),
-            State::Other(input) => input.used += count,
+            State::Other(input) => input.consumed += count,
         }
     }
 }
@@ -127,19 +127,19 @@ struct Converted<R> {
     /// The byte order of UTF-16; `None` for UTF-8.
     big_endian: Option<bool>,
     /// Whether lines end in `\r` alone.
-    returns: bool,
+    has_cr_endings: bool,
     /// The leading bytes of a character that has been only partially read.
     undecoded: Vec<u8>,
     text: Vec<u8>,
     /// The number of bytes of text consumed so far.
-    used: usize,
+    consumed: usize,
 }
 
 impl<R: BufRead> Converted<R> {
     fn fill(&mut self) -> io::Result<&[u8]> {
-        while self.used >= self.text.len() {
+        while self.consumed >= self.text.len() {
             self.text.clear();
-            self.used = 0;
+            self.consumed = 0;
             let new = self.input.fill_buf()?;
             let count = new.len();
             if self.big_endian.is_some() { &mut self.undecoded } else { &mut self.text }
@@ -156,11 +156,11 @@ impl<R: BufRead> Converted<R> {
             if let Some(big_endian) = self.big_endian {
                 self.decode(big_endian);
             }
-            if self.returns {
+            if self.has_cr_endings {
                 self.text.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
             }
         }
-        Ok(&self.text[self.used..])
+        Ok(&self.text[self.consumed..])
     }
 
     fn decode(&mut self, big_endian: bool) {

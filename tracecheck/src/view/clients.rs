@@ -78,7 +78,7 @@ pub(super) struct MentionedOperations {
 }
 
 impl MentionedOperations {
-    fn number(&mut self, op: Op) -> u32 {
+    fn operation_number(&mut self, op: Op) -> u32 {
         u32::try_from(self.operations.insert_full(op).0).unwrap_or(u32::MAX)
     }
 }
@@ -120,7 +120,7 @@ impl Clients {
             return 0;
         }
         ops.sort_unstable();
-        let set = ops.into_iter().map(|op| mentioned.number(op)).collect();
+        let set = ops.into_iter().map(|op| mentioned.operation_number(op)).collect();
         u32::try_from(mentioned.sets.insert_full(set).0 + 1).unwrap_or(0)
     }
 
@@ -193,7 +193,7 @@ impl Clients {
             .numbers
             .iter()
             .filter_map(|number| self.operations.get(*number))
-            .map(|(op, _, _)| mentioned.number(*op))
+            .map(|(op, _, _)| mentioned.operation_number(*op))
             .collect();
         let ops_at =
             |indexes: &[usize]| indexes.iter().filter_map(|index| ops.get(*index)).copied().collect();

@@ -38,9 +38,9 @@ impl<T: Serialize> Serialize for Interner<T> {
 
 /// A server's view: term, role, vote, leader and commit index. Servers are numbers, with 0 for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
-pub(super) struct Belief(u64, u8, u8, u8, u64);
+pub(super) struct ServerView(u64, u8, u8, u8, u64);
 
-impl From<State> for Belief {
+impl From<State> for ServerView {
     fn from(state: State) -> Self {
         let number = |server: Option<Server>| server.map_or(0, |Server(number)| number);
         let role = match state.role {
@@ -49,7 +49,7 @@ impl From<State> for Belief {
             Role::Candidate => 2,
             Role::Leader => 3,
         };
-        Belief(state.term, role, number(state.voted_for), number(state.leader_id), state.commit_index)
+        ServerView(state.term, role, number(state.voted_for), number(state.leader_id), state.commit_index)
     }
 }
 
@@ -68,10 +68,10 @@ impl Nodes {
             Placement::Row => [record.at.node; 2],
         });
         let nodes: BTreeSet<Node> = seen.chain(servers.iter().map(|server| Node::from(*server))).collect();
-        let nodes_where = |is_match: fn(&Node) -> bool| nodes.iter().copied().filter(is_match);
-        let clients = nodes_where(|node| matches!(node, Node::Client(_)));
-        let lanes = clients.chain(nodes_where(|node| matches!(node, Node::Server(_)))).collect();
-        Nodes { lanes, others: nodes_where(|node| matches!(node, Node::Run | Node::Net)).collect() }
+        let filter_nodes = |is_match: fn(&Node) -> bool| nodes.iter().copied().filter(is_match);
+        let clients = filter_nodes(|node| matches!(node, Node::Client(_)));
+        let lanes = clients.chain(filter_nodes(|node| matches!(node, Node::Server(_)))).collect();
+        Nodes { lanes, others: filter_nodes(|node| matches!(node, Node::Run | Node::Net)).collect() }
     }
 
     /// Returns the index of a node's lane.
@@ -107,7 +107,7 @@ pub(super) struct Columns {
     places: Interner<(usize, Option<usize>)>,
     phrases: Interner<String>,
     bodies: Interner<String>,
-    beliefs: Interner<Belief>,
+    beliefs: Interner<ServerView>,
     /// Records whose stamps do not directly follow their node's previous stamp: index, incarnation and sequence number.
     jumps: Vec<(usize, u32, u64)>,
 }

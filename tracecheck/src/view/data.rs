@@ -104,7 +104,7 @@ impl Data {
             gone: lost_messages(&records, &causes).iter().map(lost_row).collect(),
             before,
             spans: protocol::outermost_spans(&records),
-            published: protocol::published(&records),
+            published: protocol::published_fields(&records),
             logs: nodes.lanes.iter().map(log).collect(),
             runs,
             faults: servers.faults.finish().into_iter().filter_map(fault).collect(),

@@ -81,9 +81,10 @@ impl Faults {
     /// Describes a server's cut links; `None` if there are none.
     fn describe_cuts(&self, server: Server) -> Option<String> {
         let others = || self.servers.iter().copied().filter(|other| *other != server);
-        let no_incoming: Vec<Server> =
+        let cut_incoming: Vec<Server> =
             others().filter(|other| self.cut.contains(&(*other, server))).collect();
-        let unreached: Vec<Server> = others().filter(|other| self.cut.contains(&(server, *other))).collect();
+        let cut_outgoing: Vec<Server> =
+            others().filter(|other| self.cut.contains(&(server, *other))).collect();
         let names = |servers: &[Server]| {
             let names: Vec<String> = servers.iter().map(Server::to_string).collect();
             if servers.len() > 1 && servers.len() == others().count() {
@@ -92,17 +93,17 @@ impl Faults {
                 join_and(&names)
             }
         };
-        match (&no_incoming[..], &unreached[..]) {
+        match (&cut_incoming[..], &cut_outgoing[..]) {
             ([], []) => None,
-            (no_incoming, unreached) if no_incoming == unreached => {
-                Some(format!("cut off from {}", names(no_incoming)))
+            (cut_incoming, cut_outgoing) if cut_incoming == cut_outgoing => {
+                Some(format!("cut off from {}", names(cut_incoming)))
             }
-            ([], unreached) => Some(format!("cannot reach {}", names(unreached))),
-            (no_incoming, []) => Some(format!("receives nothing from {}", names(no_incoming))),
-            (no_incoming, unreached) => Some(format!(
+            ([], cut_outgoing) => Some(format!("cannot reach {}", names(cut_outgoing))),
+            (cut_incoming, []) => Some(format!("receives nothing from {}", names(cut_incoming))),
+            (cut_incoming, cut_outgoing) => Some(format!(
                 "receives nothing from {}, cannot reach {}",
-                names(no_incoming),
-                names(unreached)
+                names(cut_incoming),
+                names(cut_outgoing)
             )),
         }
     }

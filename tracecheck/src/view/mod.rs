@@ -68,7 +68,7 @@ pub struct View {
     violations: Vec<Violation>,
     options: Options,
     /// The record that the page must show; `None` once it has arrived, or if there is none.
-    awaited: Option<Stamp>,
+    awaited_record: Option<Stamp>,
     records: VecDeque<Record>,
     left_out: (u64, u64),
     servers: Servers,
@@ -97,7 +97,7 @@ impl View {
     /// Creates a view of a judged run. `violations` contains all violations, in display order.
     pub fn new(header: &Header, verdicts: Verdicts, violations: Vec<Violation>, options: Options) -> View {
         let first = violations.first().and_then(|violation| violation.witnesses.last());
-        let awaited = first.map(|witness| witness.at).filter(|_| options.from.is_none());
+        let awaited_record = first.map(|witness| witness.at).filter(|_| options.from.is_none());
         let logs = Logs::default();
         let faults = Faults::new(&header.servers);
         View {
@@ -105,7 +105,7 @@ impl View {
             verdicts,
             violations,
             options: Options { limit: options.limit.max(1), ..options },
-            awaited,
+            awaited_record,
             records: VecDeque::new(),
             left_out: (0, 0),
             servers: Servers { logs, faults, states: BTreeMap::new() },
@@ -122,16 +122,16 @@ impl View {
         if self.records.is_empty() && self.options.from.is_some_and(|from| record.t_ns < from) {
             return self.omit(&record);
         }
-        if self.records.len() >= limit && self.awaited.is_none() {
+        if self.records.len() >= limit && self.awaited_record.is_none() {
             self.left_out.1 += 1;
             return;
         }
-        if self.awaited == Some(record.at) {
-            self.awaited = None;
+        if self.awaited_record == Some(record.at) {
+            self.awaited_record = None;
         }
         self.records.push_back(record);
         // Reserve most of the page for the events leading up to the violation, and an eighth for those after it.
-        let capacity = if self.awaited.is_some() { limit - limit / 8 } else { limit };
+        let capacity = if self.awaited_record.is_some() { limit - limit / 8 } else { limit };
         while self.records.len() > capacity {
             let Some(first) = self.records.pop_front() else { break };
             self.omit(&first);

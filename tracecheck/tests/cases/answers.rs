@@ -5,7 +5,7 @@ use crate::script::{Script, c, done, get, put, s, value};
 use tracecheck::schema::{KvCall, KvKind, KvOutcome, Op};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![violations(), legal(), undecided()]
+    vec![violation_cases(), valid_cases(), undecided_cases()]
 }
 
 /// A put, and the get that follows it.
@@ -46,11 +46,11 @@ impl Script {
     }
 
     /// s2 follows s1 and learns that these entries are committed.
-    fn s2_learns(&mut self, entries: &[(u64, u64, u64)]) -> &mut Script {
+    fn commit_on_s2(&mut self, entries: &[(u64, u64, u64)]) -> &mut Script {
         self.heartbeat(1, 2, 1).learn_commit(2, 1, entries)
     }
 
-    fn answers_get(&mut self, server: u8, observed: &str) -> Script {
+    fn respond_to_get(&mut self, server: u8, observed: &str) -> Script {
         self.answers(GET, &get_call(), server, value(observed)).closed()
     }
 
@@ -68,12 +68,13 @@ fn new_coordinator() -> Script {
 }
 
 #[rustfmt::skip]
-fn violations() -> Cases {
+fn violation_cases() -> Cases {
     let call = put_call();
     let proposed = || Script::coordinated().arrives(PUT, &call, 1).write(1, &[(2, 1, 12)]).clone();
     let stale = || {
-        get_received().resend_to(GET, &get_call(), 2).forward(2, 1, GET, &get_call()).still_leads(2).read_point(1, 2)
-            .s2_learns(&[(1, 1, 0)]).clone()
+        get_received().resend_to(GET, &get_call(), 2).forward(2, 1, GET, &get_call()).confirm_leadership(2)
+            .read_point(1, 2)
+            .commit_on_s2(&[(1, 1, 0)]).clone()
     };
     Cases::of("K4")
         .fail("a write is answered before it is committed", proposed().answers(PUT, &call, 1, done()).closed(),
@@ -89,23 +90,24 @@ fn violations() -> Cases {
              no quorum had confirmed the coordinator's leadership since the get was invoked.",
             &["s1#28 the response"])
         .fail("a confirmation older than the get",
-            put_answered().still_leads(2).arrives(GET, &get_call(), 1).read_point(1, 2).answer_lost(1, "a"),
+            put_answered().confirm_leadership(2).arrives(GET, &get_call(), 1).read_point(1, 2).answer_lost(1, "a"),
             "s1 responded to c1/2 (`get x`) with \"a\", but since the get was invoked, only 1 of 3 servers (s1) had confirmed that s1 is the coordinator of term 1; a quorum is 2.",
             &["s1#31 treats its leadership as confirmed", "s1#32 the response"])
         .fail("a confirmation of an older get",
-            put_answered().still_leads(2).read_point(1, 2).arrives(GET, &get_call(), 1).answer_lost(1, "a"),
+            put_answered().confirm_leadership(2).read_point(1, 2).arrives(GET, &get_call(), 1).answer_lost(1, "a"),
             "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was committed, and \
              no quorum had confirmed the coordinator's leadership since the get was invoked.",
             &["s1#32 the response"])
         .fail("a follower answers a get without a confirmation",
-            get_received().resend_to(GET, &get_call(), 3).still_leads(2).read_point(1, 2).answer_lost(3, ""),
+            get_received().resend_to(GET, &get_call(), 3).confirm_leadership(2).read_point(1, 2).answer_lost(3, ""),
             "s3 responded to c1/2 (`get x`) with \"\", but no entry containing this operation was committed, and \
              no quorum had confirmed the coordinator's leadership since the get was invoked.",
             &["s3#4 the response"])
         .fail("a new coordinator without an entry of its own term", new_coordinator().answer_lost(2, ""),
             "s2 responded to c1/2 (`get x`) with \"\", but s2 had not yet committed an entry from its current term 2.",
             &["s2#27 confirms the read too early", "s2#28 the response"])
-        .fail("a confirmed index older than the get", get_received().still_leads(2).read_point(1, 1).answer_lost(1, ""),
+        .fail("a confirmed index older than the get",
+            get_received().confirm_leadership(2).read_point(1, 1).answer_lost(1, ""),
             "s1 responded to c1/2 (`get x`) with \"\", but s1 confirmed the read only up to entry 1, \
              even though it had committed entries up to 2 when the get was invoked.",
             &["s1#31 confirms the read for an older index", "s1#32 the response"])
@@ -121,41 +123,47 @@ fn forwarded_by_s2() -> Script {
     let mut script = Script::coordinated();
     script.arrives(PUT, &call, 2).forward(2, 1, PUT, &call).commits((2, 1, 12));
     script.executes(1, (2, 12), PUT, &call, done()).result(1, PUT, &call, done()).answer_forward(1, 2, PUT);
-    script.answers(PUT, &call, 2, done()).arrives(GET, &read, 2).forward(2, 1, GET, &read).still_leads(2);
-    script.read_point(1, 2).result(1, GET, &read, value("a")).answer_forward(1, 2, GET).answers_get(2, "a")
+    script
+        .answers(PUT, &call, 2, done())
+        .arrives(GET, &read, 2)
+        .forward(2, 1, GET, &read)
+        .confirm_leadership(2);
+    script.read_point(1, 2).result(1, GET, &read, value("a")).answer_forward(1, 2, GET).respond_to_get(2, "a")
 }
 
 /// s2 confirms a get, and s1 begins to change the voters before it responds.
-fn confirmed_before(voters: &[u8]) -> Script {
+fn confirmed_before_change(voters: &[u8]) -> Script {
     let mut script = get_received();
-    script.still_leads(2).read_point(1, 2).configure(1, (3, 1, 0), voters, &[1, 2, 3], &[]);
-    script.heartbeat(1, 3, 1).answers_get(1, "a")
+    script.confirm_leadership(2).read_point(1, 2).configure(1, (3, 1, 0), voters, &[1, 2, 3], &[]);
+    script.heartbeat(1, 3, 1).respond_to_get(1, "a")
 }
 
 /// The step that commits the first no-op also confirms a get, which is why the records are in this order.
 fn read_confirmed_with_no_op() -> Script {
     let no_op = [(1, 1, 0)];
-    let mut script = Script::led();
+    let mut script = Script::with_leader();
     script.begin(1).arrives(PUT, &get_call(), 1).write(1, &no_op).set(1, |state| state.commit_index = 1);
     script.replicate(1, 2, 1, (0, 0), &no_op).read_point(1, 1).commit(1, 1, &no_op);
     script.answers(PUT, &get_call(), 1, value("")).closed()
 }
 
 #[rustfmt::skip]
-fn legal() -> Cases {
+fn valid_cases() -> Cases {
     let (call, read) = (put_call(), get_call());
-    let followed = || {
-        get_received().resend_to(GET, &read, 2).still_leads(2).read_point(1, 2).s2_learns(&[(1, 1, 0), (2, 1, 12)])
+    let with_follower = || {
+        get_received().resend_to(GET, &read, 2).confirm_leadership(2).read_point(1, 2)
+            .commit_on_s2(&[(1, 1, 0), (2, 1, 12)])
             .apply(2, 2, 12).executes(2, (2, 12), PUT, &call, done()).clone()
     };
     Cases::of("K4")
         .pass("a put and a get through another server", forwarded_by_s2(), 4)
-        .pass("a server becomes a voter between the confirmation and the response", confirmed_before(&[1, 2, 3, 4]), 2)
-        .pass("the server that confirmed is removed before the response", confirmed_before(&[1, 3]), 2)
+        .pass("a server becomes a voter between the confirmation and the response",
+            confirmed_before_change(&[1, 2, 3, 4]), 2)
+        .pass("the server that confirmed is removed before the response", confirmed_before_change(&[1, 3]), 2)
         .pass("a get in the step that commits the no-op", read_confirmed_with_no_op(), 1)
-        .pass("a follower that has applied all entries", followed().answers_get(2, "a"), 2)
+        .pass("a follower that has applied all entries", with_follower().respond_to_get(2, "a"), 2)
         .pass("a get through the log",
-            get_received().commits((3, 1, 13)).executes(1, (3, 13), GET, &read, value("a")).answers_get(1, "a"), 2)
+            get_received().commits((3, 1, 13)).executes(1, (3, 13), GET, &read, value("a")).respond_to_get(1, "a"), 2)
         .vacuous("a response with an unknown outcome",
             Script::coordinated().arrives(PUT, &call, 1).answers(PUT, &call, 1, KvOutcome::Unknown {}).closed())
         .vacuous("a service without Raft", Script::clerk().arrives(PUT, &call, 1).answers(PUT, &call, 1, done())
@@ -163,13 +171,13 @@ fn legal() -> Cases {
 }
 
 #[rustfmt::skip]
-fn undecided() -> Cases {
+fn undecided_cases() -> Cases {
     let call = put_call();
     let before = || {
         Script::of(1).start_with(1, 1, &[(1, 1, 11)]).begin(1).arrives(PUT, &call, 1).answers(PUT, &call, 1, done())
             .closed()
     };
-    let with_scripted = || {
+    let with_scripted_server = || {
         Script::coordinated().scripted(3).arrives(PUT, &call, 3).forward(3, 2, PUT, &call).result(2, PUT, &call, done())
             .answer_forward(2, 3, PUT).closed()
     };
@@ -183,5 +191,5 @@ fn undecided() -> Cases {
             "may include the commit or leadership confirmation that justifies a response")
         .unknown("the log is older than the trace", before(), "the servers' logs predate this trace")
         .unknown("the invocation is missing", lost(), "does not show when c1/1 was invoked")
-        .vacuous("a coordinator simulated by the test", with_scripted())
+        .vacuous("a coordinator simulated by the test", with_scripted_server())
 }

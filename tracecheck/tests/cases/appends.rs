@@ -5,7 +5,7 @@ use crate::script::{Entry, Script};
 use tracecheck::schema::{Action, Kind, Role};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![append_only(), confirms(), conflicts()]
+    vec![append_only(), confirmation_cases(), conflict_cases()]
 }
 
 /// s1 has two entries from term 1.
@@ -16,7 +16,7 @@ fn two_entries() -> Script {
 #[rustfmt::skip]
 fn append_only() -> Cases {
     let leader = || two_entries().election(1, 2, 3).clone();
-    let on_winning = || {
+    let after_election = || {
         two_entries().campaign(1, 3).grant(1, 2, 3).set(1, |state| state.role = Role::Leader).log(1, 2, 3).recv(1, 2)
             .write(1, &[(2, 3, 0)]).end()
     };
@@ -27,7 +27,7 @@ fn append_only() -> Cases {
         .fail("an entry is removed", leader().log(1, 1, 1).write_from(1, 2, &[]).end(),
             "s1, the leader of term 3, removed entry 2 of its own log.",
             &["s1#11 removed entry 2"])
-        .fail("a new leader replaces its last entry", on_winning(),
+        .fail("a new leader replaces its last entry", after_election(),
             "s1, the leader of term 3, replaced entry 2 of its own log.",
             &["s1#9 replaced entry 2"])
         .pass("appends", leader().write(1, &[(3, 3, 0)]).write(1, &[(4, 3, 34), (5, 3, 35)]).end(), 2)
@@ -54,7 +54,7 @@ fn acknowledged(prev: (u64, u64), entries: &[Entry], matched: u64) -> Script {
 /// New entries, the same message again, and a message without entries.
 fn acknowledged_again() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
-    let mut script = Script::led();
+    let mut script = Script::with_leader();
     script.write(1, &entries).replicate(1, 2, 1, (0, 0), &entries);
     script.append(1, 2, 1, (0, 0), &entries).appended(1, 2, 1).agree(2, 1, 1, 2);
     script.replicate(1, 2, 1, (2, 1), &[]).end()
@@ -63,7 +63,7 @@ fn acknowledged_again() -> Script {
 /// The second message arrives before the first one.
 fn reordered() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
-    let mut script = Script::led();
+    let mut script = Script::with_leader();
     script.write(1, &entries).append(1, 2, 1, (0, 0), &entries[..1]).append(1, 2, 1, (0, 0), &entries);
     script.log(2, 2, 1).appended(1, 2, 1).write(2, &entries).agree(2, 1, 1, 2);
     script.recv_earlier(2, 1, 1, &[tracecheck::schema::Timer::Election]).agree(2, 1, 1, 1).end()
@@ -78,8 +78,8 @@ fn covered_by_snapshot() -> Script {
 }
 
 #[rustfmt::skip]
-fn confirms() -> Cases {
-    let with_scripted = || Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).appended(1, 2, 1)
+fn confirmation_cases() -> Cases {
+    let with_scripted_server = || Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).appended(1, 2, 1)
         .agree(2, 1, 1, 7).end();
     Cases::of("L2")
         .fail("more entries than in the request", acknowledged((2, 1), &[], 3).end(),
@@ -95,8 +95,8 @@ fn confirms() -> Cases {
         .pass("reordered messages", reordered(), 2)
         .pass("an entry covered by the snapshot", covered_by_snapshot(), 1)
         .vacuous("a heartbeat without entries",
-            Script::led().append(1, 2, 1, (0, 0), &[]).appended(1, 2, 1).agree(2, 1, 1, 0).end())
-        .vacuous("a leader simulated by the test", with_scripted())
+            Script::with_leader().append(1, 2, 1, (0, 0), &[]).appended(1, 2, 1).agree(2, 1, 1, 0).end())
+        .vacuous("a leader simulated by the test", with_scripted_server())
         .unknown("the request is missing", acknowledged((3, 1), &[], 3).lose(Action::AppendEntry).end(),
             "the request that s2#4 answers is missing")
 }
@@ -121,8 +121,8 @@ fn truncated_after_simulated_leader(written: Entry) -> Script {
 }
 
 #[rustfmt::skip]
-fn conflicts() -> Cases {
-    let has_old = || Script::of(3).start_with(2, 1, &OLD_ENTRIES).clone();
+fn conflict_cases() -> Cases {
+    let with_old_entries = || Script::of(3).start_with(2, 1, &OLD_ENTRIES).clone();
     Cases::of("L11")
         .fail("an old message truncates the log", overwritten((1, 1), &[(2, 1, 12)], 2, &[(2, 1, 12)]),
             "s2 removed entry 3 even though the request it was handling does not cover entry 3.",
@@ -131,7 +131,7 @@ fn conflicts() -> Cases {
             "s2 removed entry 3 even though the request it was handling does not cover entry 3.",
             &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
         .fail("truncated without a message",
-            has_old().log(2, 1, 1).timeout(2).write_from(2, 2, &[]).proposal(2, 2).end(),
+            with_old_entries().log(2, 1, 1).timeout(2).write_from(2, 2, &[]).proposal(2, 2).end(),
             "s2 removed entries 2 to 3 without a request from a leader.",
             &["s2#4 removed entries 2 to 3"])
         .fail("truncated after a message of a simulated leader", truncated_after_simulated_leader((2, 1, 12)),
@@ -146,6 +146,7 @@ fn conflicts() -> Cases {
         .pass("a conflict with a simulated leader", truncated_after_simulated_leader((3, 3, 33)), 1)
         .vacuous("no truncation", overwritten((3, 1), &[(4, 3, 34)], 4, &[(4, 3, 34)]))
         .unknown("the request is missing",
-            has_old().send(1, Kind::AppendRequest, 2, 3).log(2, 1, 1).appended(1, 2, 3).write_from(2, 2, &[]).end(),
+            with_old_entries().send(1, Kind::AppendRequest, 2, 3).log(2, 1, 1).appended(1, 2, 3).write_from(2, 2, &[])
+                .end(),
             "the request that s2 handled at s2#4 is missing")
 }

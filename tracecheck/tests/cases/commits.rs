@@ -21,10 +21,10 @@ fn figure_8() -> Script {
 const FIRST: Entry = (1, 1, 0);
 
 /// With real disks, s1 commits an entry that is on s2's disk and, if `sync_own` is set, also on its own disk.
-fn commit_with_real_disks(sync_own: bool) -> Script {
-    let mut script = Script::started(3).real();
+fn commit_with_real_disks(sync_leader: bool) -> Script {
+    let mut script = Script::started(3).with_real_disks();
     script.election(1, 2, 1).write(1, &[FIRST]).replicate(1, 2, 1, (0, 0), &[FIRST]);
-    if sync_own {
+    if sync_leader {
         script.sync(1);
     }
     script.commit(1, 1, &[FIRST]).end()
@@ -42,8 +42,8 @@ fn old_entry_on_simulated_server() -> Script {
 
 #[rustfmt::skip]
 fn leader_commits() -> Cases {
-    let leader = || Script::led().write(1, &[FIRST]).clone();
-    let with_scripted = || {
+    let leader = || Script::with_leader().write(1, &[FIRST]).clone();
+    let with_scripted_server = || {
         Script::started(3).scripted(2).election(1, 2, 1).write(1, &[FIRST]).append(1, 2, 1, (0, 0), &[FIRST])
             .reply(2, 1, 1, 1).recv(1, 2).commit(1, 1, &[FIRST]).end()
     };
@@ -77,14 +77,14 @@ fn leader_commits() -> Cases {
             "s1 committed entry 1 from the earlier term 1 when 1 of 3 servers had a later entry from its current \
              term 2 (s1); a quorum is 2.",
             &["s1#11 copy 1: entry 2 of term 2", "s1#15 committed"])
-        .pass("a copy on a server simulated by the test", with_scripted(), 1)
+        .pass("a copy on a server simulated by the test", with_scripted_server(), 1)
         .unknown("a write is missing", missing(), "may include replicas of entry 1")
 }
 
 const ENTRIES: [Entry; 2] = [FIRST, (2, 1, 12)];
 
 /// s1 has committed entry 2 from term 1. At that index, s3 has a leftover entry from term 2 with the same operation.
-fn leftover() -> Script {
+fn leftover_entry() -> Script {
     let own_entries = [(1, 1, 11), (2, 1, 12), (3, 3, 0)];
     let mut script = Script::of(3);
     script.start(1).start(2).start_with(3, 2, &[(1, 1, 11), (2, 2, 12)]).term(1, 2).term(2, 2);
@@ -114,19 +114,20 @@ fn received_commit(commit: u64, entries: &[Entry]) -> Script {
 #[rustfmt::skip]
 fn follower_commits() -> Cases {
     let committed = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn_commit(2, 1, &ENTRIES).clone();
-    let with_scripted = || {
+    let with_scripted_server = || {
         Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).log(2, 1, 1).appended(1, 2, 1)
             .write(2, &[FIRST]).learn_commit(2, 1, &[FIRST]).end()
     };
     Cases::of("L4")
         .fail("never committed",
-            Script::led().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).learn_commit(2, 1, &[FIRST]).end(),
+            Script::with_leader().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).learn_commit(2, 1, &[FIRST])
+                .end(),
             "s2 treated entry 1 of term 1 as committed in term 1, but no leader had committed it.",
             &["s2#9 treats entry 1 as committed"])
         .fail("before the follower could know", Script::committed(&[FIRST]).learn_commit(2, 1, &[FIRST]).end(),
             "s2 treated entry 1 as committed in term 1, before it could know that s1 had committed it.",
             &["s1#14 s2 could not have known about this commit", "s2#9 treats entry 1 as committed"])
-        .fail("a leftover entry of another leader", leftover(),
+        .fail("a leftover entry of another leader", leftover_entry(),
             "s3 treated its entry 2 of term 2 as committed, but s1 had committed a different entry 2, of term 1.",
             &["s1#15 entry 2 of term 1", "s3#5 treats entry 2 as committed"])
         .fail("beyond the last new entry of a simulated leader", received_commit(2, &[(1, 1, 11), (2, 1, 12)]),
@@ -141,7 +142,7 @@ fn follower_commits() -> Cases {
         .pass("from a later leader",
             committed().election(2, 3, 2).replicate(2, 3, 2, (0, 0), &ENTRIES).heartbeat(2, 3, 2)
                 .learn_commit(3, 2, &[FIRST]).end(), 3)
-        .vacuous("from a leader simulated by the test", with_scripted())
+        .vacuous("from a leader simulated by the test", with_scripted_server())
         .unknown("the commit is missing", committed().lose(Action::CoordCommit).lose(Action::CoordCommit).end(),
             "may include the commit of entry 1")
 }

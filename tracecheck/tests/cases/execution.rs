@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use tracecheck::schema::{Event, KvCall, KvOutcome, Op, State, state_digest};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![results(), log(), states()]
+    vec![result_cases(), log_cases(), state_cases()]
 }
 
 /// One client invokes these operations, and the services execute them, starting at index 1.
@@ -67,7 +67,7 @@ fn abandoned(outcome: KvOutcome, observed: &str) -> Script {
 }
 
 #[rustfmt::skip]
-fn results() -> Cases {
+fn result_cases() -> Cases {
     Cases::of("K5")
         .fail("a retry is executed again",
             executed(&[
@@ -178,10 +178,10 @@ impl Script {
 }
 
 #[rustfmt::skip]
-fn log() -> Cases {
+fn log_cases() -> Cases {
     let first = || two_puts().commits((2, 1, 12)).clone();
     let both_committed = || first().commits((3, 1, 13)).clone();
-    let learned = || {
+    let commit_propagated = || {
         first().executes_first(1).heartbeat(1, 2, 1).learn_commit(2, 1, &[(1, 1, 0), (2, 1, 12)]).apply(2, 2, 12)
             .clone()
     };
@@ -198,7 +198,7 @@ fn log() -> Cases {
         .fail("a different digest", first().executes(1, (2, 13), OP, &put("x", "a"), done()).closed(),
             "s1 executed a different operation at index 2 from the one that Raft had applied.",
             &["s1#20 applied", "s1#21 executed"])
-        .fail("two operations for one entry", learned().executes_second(2, (2, 12)).closed(),
+        .fail("two operations for one entry", commit_propagated().executes_second(2, (2, 12)).closed(),
             "s2 executed c1/2 (`put x = \"b\"`) as entry 2, but s1 had executed c1/1 (`put x = \"a\"`) there.",
             &["s1#21 executed first", "s2#17 executed"])
         .pass("two entries applied in one step, and one not executed before the end",
@@ -214,23 +214,23 @@ fn digest(pairs: &[(&str, &str)]) -> u64 {
 
 impl Script {
     /// s2 restarts with a snapshot up to this index.
-    fn restores(&mut self, index: u64, pairs: &[(&str, &str)]) -> &mut Script {
-        self.restart_bare(2, State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE });
+    fn restore_snapshot(&mut self, index: u64, pairs: &[(&str, &str)]) -> &mut Script {
+        self.restart_without_disk_record(2, State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE });
         self.emit(s(2), Event::StateRestored { index, digest: digest(pairs) })
     }
 }
 
 #[rustfmt::skip]
-fn states() -> Cases {
+fn state_cases() -> Cases {
     let both_executed = || {
         two_puts().commits((2, 1, 12)).commits((3, 1, 13)).executes_first(1).executes_second(1, (3, 13)).heartbeat(1, 2, 1)
             .clone()
     };
-    let unseen = || {
+    let unrecorded_snapshot = || {
         Script::clerk().emit(s(1), Event::StateRestored { index: 9, digest: 7 }).invoke(op(1, 12), &put("x", "a"))
             .executes(1, (10, 17), op(1, 12), &put("x", "a"), done()).closed()
     };
-    let saves = |index, pairs: &[(&str, &str)]| {
+    let save_state = |index, pairs: &[(&str, &str)]| {
         both_executed().emit(s(1), Event::StateSaved { index, digest: digest(pairs) }).closed()
     };
     let call = append("x", "a");
@@ -240,7 +240,8 @@ let read = get("x");
               "a")]) })
         .executes(1, (2, 11), OP, &call, done()).arrives(op(1, 2), &read, 1).result(1, op(1, 2), &read, value("aa"))
         .closed();
-    let never_held = Script::clerk().invoke(OP, &call).executes(1, (1, 11), OP, &call, done()).returns(OP, done())
+    let value_never_written = Script::clerk().invoke(OP, &call).executes(1, (1, 11), OP, &call, done())
+        .returns(OP, done())
         .arrives(op(1, 2), &read, 1).result(1, op(1, 2), &read, value("b")).closed();
     Cases::of("K5")
         .fail("a get shows that a write was executed again after a snapshot", after_restoring,
@@ -248,20 +249,22 @@ let read = get("x");
              even though it had already been executed as entry 1: c1/2 (`get x`) then returned \"aa\" instead \
              of \"a\".",
             &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#7 the response"])
-        .fail("a get returns a value that was never written", never_held,
+        .fail("a get returns a value that was never written", value_never_written,
             "s1 responded to c1/2 (`get x`) with \"b\", a value that x has never had.",
             &["s1#5 the response"])
-        .fail("a snapshot whose index is one too low", saves(2, &[("x", "b")]),
+        .fail("a snapshot whose index is one too low", save_state(2, &[("x", "b")]),
             "s1 created a snapshot with index 2, but it contains the state after entry 3.",
             &["s1#30 a snapshot with index 2"])
-        .fail("a snapshot of a different state", saves(3, &[("x", "c")]),
+        .fail("a snapshot of a different state", save_state(3, &[("x", "c")]),
             "s1 created a snapshot with index 3, but its data is not the state after entry 3.",
             &["s1#30 a snapshot with index 3"])
-        .pass("a snapshot of the state before the last entry", saves(2, &[("x", "a")]), 3)
-        .fail("restored data that is too new", both_executed().restores(2, &[("x", "b")]).closed(),
+        .pass("a snapshot of the state before the last entry", save_state(2, &[("x", "a")]), 3)
+        .fail("restored data that is too new", both_executed().restore_snapshot(2, &[("x", "b")]).closed(),
             "s2 restored a snapshot with index 2, but the restored data is not the state after entry 2.",
             &["s2.2#2 restored"])
         .pass("restored data at several indexes",
-            both_executed().restores(3, &[("x", "b")]).restores(2, &[("x", "a")]).restores(1, &[]).closed(), 5)
-        .unknown("the contents of the first snapshot are not known", unseen(), "what was executed up to entry 9")
+            both_executed().restore_snapshot(3, &[("x", "b")]).restore_snapshot(2, &[("x", "a")])
+                .restore_snapshot(1, &[]).closed(), 5)
+        .unknown("the contents of the first snapshot are not known",
+            unrecorded_snapshot(), "what was executed up to entry 9")
 }

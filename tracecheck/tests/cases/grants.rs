@@ -5,7 +5,7 @@ use crate::script::{INITIAL_STATE, Script, s};
 use tracecheck::schema::{Action, Kind, RejectReason, Role, State};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![up_to_date(), valid_refusals()]
+    vec![up_to_date_cases(), valid_refusals()]
 }
 
 /// s2 votes for s1 in term 4. Their logs end with these entries.
@@ -20,13 +20,13 @@ fn granted(candidate: (u64, u64), voter: (u64, u64)) -> Script {
 fn granted_again() -> Script {
     let entries = [(1, 1, 11), (2, 1, 12)];
     Script::started(3)
-        .real()
+        .with_real_disks()
         .campaign(1, 4)
         .recv_vote(1, 2, 4)
         .vote(2, 4, 1)
         .confirm(2, 1, 4)
         .write(2, &entries)
-        .restart_bare(2, State { last_index: 2, last_term: 1, ..INITIAL_STATE })
+        .restart_without_disk_record(2, State { last_index: 2, last_term: 1, ..INITIAL_STATE })
         .restored(2, (0, None), (0, 0), &entries)
         .grant(1, 2, 4)
         .end()
@@ -46,7 +46,7 @@ fn inconsistent_candidate() -> Script {
 }
 
 #[rustfmt::skip]
-fn up_to_date() -> Cases {
+fn up_to_date_cases() -> Cases {
     Cases::of("E7")
         .fail("a shorter log", granted((2, 3), (3, 3)).end(),
             "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with entry 2 of \
@@ -96,7 +96,7 @@ fn refused_for_leader(before: fn(&mut Script)) -> Script {
 /// s2 restores its vote for s3 from disk.
 fn refused_after_restart() -> Script {
     Script::started(3)
-        .real()
+        .with_real_disks()
         .vote(2, 4, 3)
         .sync(2)
         .restart(2, State { term: 4, voted_for: Some(s(3)), ..INITIAL_STATE })
@@ -110,27 +110,28 @@ fn refused_after_restart() -> Script {
 fn valid_refusals() -> Cases {
     use RejectReason::{HigherTerm, LogBehind, NotVoter, OtherVote};
     let unchanged: fn(&mut Script) = |_| {};
-    let same: fn(&mut State) = |_| {};
+    let no_change: fn(&mut State) = |_| {};
     let has_log: fn(&mut State) = |state| (state.last_index, state.last_term) = (5, 3);
     let votes_for_s3: fn(&mut Script) = |script| { script.campaign(3, 4).grant(3, 2, 4); };
-    let hears_s3: fn(&mut Script) = |script| { script.term(3, 3).heartbeat(3, 2, 3); };
-    let learner = || refused(Some(NotVoter), unchanged, same).then(|script| script.header.voters = vec![s(1), s(3)])
+    let heartbeat_from_s3: fn(&mut Script) = |script| { script.term(3, 3).heartbeat(3, 2, 3); };
+    let learner = || refused(Some(NotVoter), unchanged, no_change)
+        .then(|script| script.header.voters = vec![s(1), s(3)])
         .end();
     Cases::of("E10")
-        .fail("no reason", refused(None, unchanged, same).end(),
+        .fail("no reason", refused(None, unchanged, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: it had not voted in that term, and \
              s1's log is at least as up to date as its own.",
             &["s2#3 the refusal"])
-        .fail("no higher term", refused(Some(HigherTerm), unchanged, same).end(),
+        .fail("no higher term", refused(Some(HigherTerm), unchanged, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that its \
              own term was higher, but it was in term 4.",
             &["s2#3 the refusal"])
-        .fail("no vote for another candidate", refused(Some(OtherVote), unchanged, same).end(),
+        .fail("no vote for another candidate", refused(Some(OtherVote), unchanged, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
              another candidate in that term, but it had not voted in that term.",
             &["s2#3 the refusal"])
         .fail("a vote in an older term",
-            refused(Some(OtherVote), |script| { script.campaign(3, 2).grant(3, 2, 2).timeout(2); }, same).end(),
+            refused(Some(OtherVote), |script| { script.campaign(3, 2).grant(3, 2, 2).timeout(2); }, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
              another candidate in that term, but its vote for s3 was in an earlier term.",
             &["s2#7 the refusal"])
@@ -139,7 +140,7 @@ fn valid_refusals() -> Cases {
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
              another candidate in that term, but it had voted for s1, the same candidate.",
             &["s2#3 its only vote in that term", "s2#6 the refusal"])
-        .fail("equal logs", refused(Some(LogBehind), unchanged, same).end(),
+        .fail("equal logs", refused(Some(LogBehind), unchanged, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that the \
              candidate's log is less up to date, but s1's log is empty, and s2's log is empty.",
             &["s1#5 s1's log is empty", "s2#3 the refusal"])
@@ -152,15 +153,15 @@ fn valid_refusals() -> Cases {
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
              leader (s3), but it had not heard from a leader in term 3 since its election timeout.",
             &["s2#3 no message from a leader since then", "s2#5 the refusal"])
-        .fail("the server is a voter", refused(Some(NotVoter), unchanged, same).end(),
+        .fail("the server is a voter", refused(Some(NotVoter), unchanged, no_change).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that it is \
              not a voter, but it is one.",
             &["s2#3 the refusal"])
         .pass("a higher term", refused(Some(HigherTerm), unchanged, |state| state.term = 6).end(), 1)
-        .pass("a vote for another candidate", refused(Some(OtherVote), votes_for_s3, same).end(), 1)
+        .pass("a vote for another candidate", refused(Some(OtherVote), votes_for_s3, no_change).end(), 1)
         .pass("a restored vote for another candidate", refused_after_restart(), 1)
         .pass("a log that is less up to date", refused(Some(LogBehind), unchanged, has_log).end(), 1)
-        .pass("a live leader", refused_for_leader(hears_s3), 1)
+        .pass("a live leader", refused_for_leader(heartbeat_from_s3), 1)
         .pass("a successor that has not had a timeout since it heard from its leader", refused_for_leader(|script| {
             script.term(3, 2).heartbeat(3, 2, 2).vote(2, 3, 2).set(2, |state| state.role = Role::Candidate);
         }), 1)
@@ -171,7 +172,7 @@ fn valid_refusals() -> Cases {
             &["s2#4 the refusal"])
         .pass("the server itself is the leader", refused_for_leader(|script| { script.election(2, 3, 3); }), 1)
         .pass("not a voter", learner(), 1)
-        .unknown("no state", refused(None, unchanged, same).strip_state(Action::VoteReject).end(),
+        .unknown("no state", refused(None, unchanged, no_change).strip_state(Action::VoteReject).end(),
             "s2#3 (VoteReject) has no state")
         .unknown("the request has no state",
             refused(Some(LogBehind), unchanged, has_log).strip_state(Action::VoteRequest).end(),

@@ -5,7 +5,7 @@ use crate::script::{INITIAL_STATE, Script, c, cas, done, get, op, put, s, swappe
 use tracecheck::schema::{Event, KvCall, KvKind, KvOutcome, Op};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![unrecorded(), returned_responses(), forged(), legal()]
+    vec![unrecorded_event_cases(), returned_responses(), forged_event_cases(), valid_cases()]
 }
 
 const OP: Op = Op { client_id: 1, op_id: 1 };
@@ -36,13 +36,13 @@ fn forwarded() -> Script {
 
 /// Cases in which an event was not recorded.
 #[rustfmt::skip]
-fn unrecorded() -> Cases {
+fn unrecorded_event_cases() -> Cases {
     let call = call();
     let repeated = || {
         received().request(OP, 1).result(1, OP, &call, done()).answer(1, OP).result(1, OP, &call, done()).answer(1, OP)
             .closed()
     };
-    let fwd_recvd = || {
+    let forward_received = || {
         received().emit(s(1), Event::PutFwd { op: OP, to: s(2) }).kv_send(s(1), KvKind::Forward, s(2), OP)
             .kv_recv(s(2), s(1)).kv_send(s(2), KvKind::ForwardReply, s(1), OP).closed()
     };
@@ -65,7 +65,7 @@ fn unrecorded() -> Cases {
             received().emit(s(1), Event::PutFwd { op: OP, to: s(3) }).kv_send(s(1), KvKind::Forward, s(2), OP).closed(),
             "s1 forwarded c1/1 to s2 without recording PutFwd to s2.",
             &["s1#5 the record for c1/1"])
-        .fail("the arrival of a forwarded request is not recorded", fwd_recvd(),
+        .fail("the arrival of a forwarded request is not recorded", forward_received(),
             "s2 responded to s1 for c1/1 without recording PutFwdRecvd.",
             &["s2#2 the request arrives", "s2#3 the record for c1/1"])
         .fail("the result is not recorded", received().answer(1, OP).closed(),
@@ -105,7 +105,7 @@ fn returned_responses() -> Cases {
 
 /// Cases in which a record describes an event that did not happen, or has the wrong name.
 #[rustfmt::skip]
-fn forged() -> Cases {
+fn forged_event_cases() -> Cases {
     let call = call();
     Cases::of("K3")
         .fail("an arrival without a message", invoked().received(1, OP, &call).closed(),
@@ -153,7 +153,7 @@ fn repeated() -> Script {
 }
 
 #[rustfmt::skip]
-fn legal() -> Cases {
+fn valid_cases() -> Cases {
     let call = call();
     Cases::of("K3")
         .pass("lost requests",

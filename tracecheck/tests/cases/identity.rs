@@ -5,7 +5,7 @@ use crate::script::{Script, c, done, get, op, put, s, value};
 use tracecheck::schema::{Event, KvCall, KvKind, KvOutcome, Op};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![requests(), numbers(), legal()]
+    vec![request_cases(), operation_number_cases(), valid_cases()]
 }
 
 const OP: Op = Op { client_id: 1, op_id: 1 };
@@ -24,7 +24,7 @@ fn answered() -> Script {
 }
 
 #[rustfmt::skip]
-fn requests() -> Cases {
+fn request_cases() -> Cases {
     let request = |mut script: Script, op| script.kv_send(c(1), KvKind::Request, s(2), op).closed();
     let forwarded = || unanswered().emit(s(1), Event::PutFwd { op: OP, to: s(2) }).clone();
     Cases::of("K7")
@@ -50,9 +50,9 @@ fn requests() -> Cases {
 }
 
 #[rustfmt::skip]
-fn numbers() -> Cases {
+fn operation_number_cases() -> Cases {
     let call = call();
-    let foreign = Event::Invoke { op: op(2, 1), call: Box::new(call.clone()) };
+    let foreign_invoke = Event::Invoke { op: op(2, 1), call: Box::new(call.clone()) };
     Cases::of("K7")
         .fail("one number for two operations", answered().invoke(OP, &get("x")).closed(),
             "Two operations were invoked on c1 with the same number, c1/1.",
@@ -62,7 +62,7 @@ fn numbers() -> Cases {
                 .closed(),
             "c1/4 was invoked on c1 after c1/5, which has a higher number.",
             &["c1#2 c1/5 is invoked", "c1#4 the next Invoke"])
-        .fail("another client's number", Script::clerk().invoke(OP, &call).emit(c(1), foreign).closed(),
+        .fail("another client's number", Script::clerk().invoke(OP, &call).emit(c(1), foreign_invoke).closed(),
             "c1 recorded the Invoke of c2/1, which belongs to another client.",
             &["c1#3 another client's operation"])
         .fail("a return from another operation", Script::clerk().invoke(OP, &call).returns(op(1, 2), done()).closed(),
@@ -71,7 +71,7 @@ fn numbers() -> Cases {
 }
 
 /// A retry through another server, followed by a get.
-fn retried() -> Script {
+fn retried_request() -> Script {
     let call = call();
     let read = get("x");
     let mut script = unanswered();
@@ -81,9 +81,9 @@ fn retried() -> Script {
 }
 
 #[rustfmt::skip]
-fn legal() -> Cases {
+fn valid_cases() -> Cases {
     Cases::of("K7")
-        .pass("a retry through another server, then a get", retried(), 26)
+        .pass("a retry through another server, then a get", retried_request(), 26)
         .vacuous("a simulated server forwards an unknown operation",
             Script::clerk().scripted(3).kv_send(s(3), KvKind::Forward, s(1), op(8, 1)).kv_recv(s(1), s(3)).closed())
         .unknown("a record of the client is missing", Script::clerk().skip(c(1), 1).request(OP, 1).closed(),

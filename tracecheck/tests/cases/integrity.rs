@@ -5,7 +5,7 @@ use crate::script::{INITIAL_STATE, Script, get, op, s};
 use tracecheck::schema::{Action, Kind, Node, Stamp};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![sequence_numbers(), causes(), clocks()]
+    vec![sequence_numbers(), cause_cases(), clock_cases()]
 }
 
 #[rustfmt::skip]
@@ -50,7 +50,7 @@ fn causal_cycle() -> Script {
 }
 
 #[rustfmt::skip]
-fn causes() -> Cases {
+fn cause_cases() -> Cases {
     let request = || Script::clerk().arrives(op(1, 1), &get("x"), 2).clone();
     let without_cause = |mut script: Script, index: usize| {
         script.records[index].cause = None;
@@ -75,7 +75,7 @@ fn causes() -> Cases {
 }
 
 #[rustfmt::skip]
-fn clocks() -> Cases {
+fn clock_cases() -> Cases {
     let with_clock = |mut script: Script, clock: &[(u8, u64)]| {
         let clock = clock.iter().map(|(number, count)| (Node::from(s(*number)), *count)).collect();
         script.last().clock = Some(clock);

@@ -31,7 +31,7 @@ pub(super) fn cases() -> Vec<Cases> {
         .each([(1, "a"), (2, "b")], |script, (number, observed)| {
             script.invoke(op(2, number), &get("x")).returns(op(2, number), value(observed))
         }).clone();
-    let foreign = Event::Return { op: op(2, 1), outcome: done() };
+    let foreign_return = Event::Return { op: op(2, 1), outcome: done() };
     let cases = Cases::of("K6")
         .fail("a get returns an overwritten value", closed(stale()),
             "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it was invoked, \
@@ -51,7 +51,7 @@ pub(super) fn cases() -> Vec<Cases> {
         .vacuous("no operations", closed(run(&[])))
         .unknown("records of a client are missing", closed(stale().skip(c(1), 1).invoke(op(1, 9), &get("x")).clone()),
             "the trace is incomplete")
-        .unknown("an operation that was never invoked", closed(run(&[]).emit(c(1), foreign).clone()),
+        .unknown("an operation that was never invoked", closed(run(&[]).emit(c(1), foreign_return).clone()),
             "another client's operation, c2/1");
     vec![cases, failed_writes()]
 }

@@ -6,7 +6,7 @@ use tracecheck::schema::{Action, State};
 use tracecheck_schema::Event;
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![matching(), leader_completeness(), state_machine_safety(), in_order()]
+    vec![log_matching_cases(), leader_completeness(), state_machine_safety(), apply_order_cases()]
 }
 
 /// s1 and s2 start with these logs.
@@ -15,15 +15,15 @@ fn logs(first: &[Entry], second: &[Entry]) -> Script {
 }
 
 /// s1 is the leader and has three entries. It sends s2 these entries after `prev`, at consecutive indexes.
-fn sends(prev: (u64, u64), entries: &[Entry]) -> Script {
-    let placed: Vec<Entry> =
+fn send_entries(prev: (u64, u64), entries: &[Entry]) -> Script {
+    let indexed_entries: Vec<Entry> =
         entries.iter().zip(prev.0 + 1..).map(|(entry, index)| (index, entry.1, entry.2)).collect();
     let own_entries = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
-    Script::led().write(1, &own_entries).append_record(1, 2, 1, prev, &placed).end()
+    Script::with_leader().write(1, &own_entries).append_record(1, 2, 1, prev, &indexed_entries).end()
 }
 
 #[rustfmt::skip]
-fn matching() -> Cases {
+fn log_matching_cases() -> Cases {
     Cases::of("L5")
         .fail("a different operation", logs(&[(1, 1, 11), (2, 1, 12)], &[(1, 1, 11), (2, 1, 99)]),
             "Entry 2 of term 1 has one operation on s1 and a different one on s2.",
@@ -35,13 +35,13 @@ fn matching() -> Cases {
         .fail("a different previous entry", logs(&[(1, 1, 11), (2, 3, 32)], &[(1, 2, 21), (2, 3, 32)]),
             "Entry 2 of term 3 follows an entry of term 1 on s1, but an entry of term 2 on s2.",
             &["s1#2 follows an entry of term 1", "s2#2 a different entry 2 of term 3"])
-        .fail("a leader sends its entry with the wrong index", sends((1, 1), &[(1, 1, 11)]),
+        .fail("a leader sends its entry with the wrong index", send_entries((1, 1), &[(1, 1, 11)]),
             "s1 sent s2 its entry 1 as entry 2.", &["s1#11 the message"])
-        .fail("a leader sends its entries one index early", sends((0, 0), &[(2, 1, 12), (3, 1, 13)]),
+        .fail("a leader sends its entries one index early", send_entries((0, 0), &[(2, 1, 12), (3, 1, 13)]),
             "s1 sent s2 its entries 2 to 3 as entries 1 to 2.", &["s1#11 the message"])
-        .fail("a leader sends the wrong prevLogTerm", sends((1, 7), &[(2, 1, 12)]),
+        .fail("a leader sends the wrong prevLogTerm", send_entries((1, 7), &[(2, 1, 12)]),
             "s1 sent s2 prevLogIndex 1 and prevLogTerm 7, but its entry 1 has term 1.", &["s1#11 the message"])
-        .fail("a leader sends a prevLogTerm before the first entry", sends((0, 1), &[(1, 1, 11)]),
+        .fail("a leader sends a prevLogTerm before the first entry", send_entries((0, 1), &[(1, 1, 11)]),
             "s1 sent s2 prevLogIndex 0 and prevLogTerm 1, but there is no entry before entry 1.",
             &["s1#11 the message"])
         .pass("the same entries",
@@ -57,8 +57,8 @@ const TWO_ENTRIES: [Entry; 2] = [(1, 1, 0), (2, 1, 12)];
 #[rustfmt::skip]
 fn leader_completeness() -> Cases {
     let committed = || Script::committed(&TWO_ENTRIES);
-    let copied = || Script::led().write(1, &TWO_ENTRIES).replicate(1, 2, 1, (0, 0), &TWO_ENTRIES).clone();
-    let late = || copied().election(2, 3, 2).commit(1, 1, &TWO_ENTRIES).clone();
+    let replicated = || Script::with_leader().write(1, &TWO_ENTRIES).replicate(1, 2, 1, (0, 0), &TWO_ENTRIES).clone();
+    let late = || replicated().election(2, 3, 2).commit(1, 1, &TWO_ENTRIES).clone();
     let without_vote = State { term: 1, ..INITIAL_STATE };
     let valid = || {
         committed().election(2, 3, 2).write(2, &[(3, 2, 0)]).replicate(2, 3, 2, (0, 0), &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)])
@@ -70,7 +70,7 @@ fn leader_completeness() -> Cases {
              log has no entry 1.",
             &["s1#14 commits entry 1 of term 1", "s3#9 elected without it"])
         .fail("committed after the election",
-            copied().restart(2, without_vote).election(3, 2, 2).commit(1, 1, &TWO_ENTRIES[..1]).end(),
+            replicated().restart(2, without_vote).election(3, 2, 2).commit(1, 1, &TWO_ENTRIES[..1]).end(),
             "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term 1: its \
              log has no entry 1.",
             &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
@@ -78,7 +78,8 @@ fn leader_completeness() -> Cases {
         .pass("committed after the election, when the leader had it", late().end(), 2)
         .pass("elected again", late().election(1, 3, 3).end(), 3)
         .unknown("the restored log is not known",
-            committed().restart_bare(2, State { last_index: 2, last_term: 1, ..without_vote }).election(2, 3, 2).end(),
+            committed().restart_without_disk_record(2, State { last_index: 2, last_term: 1, ..without_vote })
+                .election(2, 3, 2).end(),
             "does not show what s2 had at index 1")
 }
 
@@ -102,7 +103,7 @@ fn state_machine_safety() -> Cases {
 const FOUR_ENTRIES: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
 
 /// s1 has committed four entries, the first of which is a no-op, and applies the entries at these indexes.
-fn applies(indexes: &[u64]) -> Script {
+fn apply_entries(indexes: &[u64]) -> Script {
     Script::committed(&FOUR_ENTRIES)
         .each(indexes, |script, index| script.apply(1, *index, 10 + index))
         .clone()
@@ -118,22 +119,23 @@ fn compacted_with(second: u64) -> Script {
 
 /// Like `applies`, followed by `count` heartbeats from s1.
 fn followed_by_heartbeats(indexes: &[u64], count: u32) -> Script {
-    applies(indexes).each(0..count, |script, _| script.append_record(1, 2, 1, (0, 0), &[])).clone()
+    apply_entries(indexes).each(0..count, |script, _| script.append_record(1, 2, 1, (0, 0), &[])).clone()
 }
 
 #[rustfmt::skip]
-fn in_order() -> Cases {
+fn apply_order_cases() -> Cases {
     let state_at = |commit_index| State { term: 1, commit_index, last_index: 4, last_term: 1, ..INITIAL_STATE };
     let restarted = || {
-        applies(&[2, 3]).restart(1, State { term: 1, ..INITIAL_STATE }).restored(1, (1, None), (0, 0), &FOUR_ENTRIES)
+        apply_entries(&[2, 3]).restart(1, State { term: 1, ..INITIAL_STATE })
+            .restored(1, (1, None), (0, 0), &FOUR_ENTRIES)
             .set(1, |state| *state = state_at(4))
             .each(2..=4, |script, index| script.apply(1, index, 10 + index)).end()
     };
     Cases::of("L8")
-        .fail("an entry is skipped", applies(&[2, 4]).end(),
+        .fail("an entry is skipped", apply_entries(&[2, 4]).end(),
             "s1 applied entry 4, but skipped entry 3.",
             &["s1#18 applied up to 2", "s1#19 applies entry 4"])
-        .fail("an entry is applied twice", applies(&[2, 3, 3]).end(),
+        .fail("an entry is applied twice", apply_entries(&[2, 3, 3]).end(),
             "s1 applied entry 3 again, even though it had already applied all entries up to 3.",
             &["s1#19 applied up to 3", "s1#20 applies entry 3"])
         .fail("an entry is applied before it is committed",
@@ -148,14 +150,14 @@ fn in_order() -> Cases {
             "s1 has known for 30 heartbeats that entry 4 is committed, but has not applied it.",
             &["s1#17 commit index 4", "s1#49 entry 4 has not been applied yet"])
         .pass("the last committed entry is applied late", followed_by_heartbeats(&[2, 3], 29).apply(1, 4, 14).end(), 3)
-        .pass("in order, without the no-op", applies(&[2, 3, 4]).end(), 3)
+        .pass("in order, without the no-op", apply_entries(&[2, 3, 4]).end(), 3)
         .pass("past a configuration that a snapshot compacts in the same step", compacted_with(0).end(), 1)
         .fail("past an operation that a snapshot compacts in the same step", compacted_with(12).end(),
             "s1 applied entry 3, but had not passed the snapshot up to 3 to its service.", &["s1#19 applies entry 3"])
         .pass("again after a restart", restarted(), 5)
-        .pass("after a snapshot", applies(&[2]).installed(1, 3, 1, 7).apply(1, 4, 14).end(), 2)
-        .unknown("no state", applies(&[2]).strip_state(Action::Apply).end(), "s1#18 (Apply) has no state")
+        .pass("after a snapshot", apply_entries(&[2]).installed(1, 3, 1, 7).apply(1, 4, 14).end(), 2)
+        .unknown("no state", apply_entries(&[2]).strip_state(Action::Apply).end(), "s1#18 (Apply) has no state")
         .unknown("the previous entries are not known",
-            Script::committed(&FOUR_ENTRIES).restart_bare(1, state_at(4)).apply(1, 2, 12).end(),
+            Script::committed(&FOUR_ENTRIES).restart_without_disk_record(1, state_at(4)).apply(1, 2, 12).end(),
             "does not show which entries s1 had before index 2")
 }

@@ -59,13 +59,13 @@ fn rewritten() -> Script {
 
 #[rustfmt::skip]
 fn safe_transitions() -> Cases {
-    let foreign = leader().configure(1, SECOND, &[1, 2], &[1, 2], &[]).end();
+    let wrong_outgoing = leader().configure(1, SECOND, &[1, 2], &[1, 2], &[]).end();
     let lost = joint().then(|script| { script.skip(s(1), 1); }).configure(1, THIRD, &[2], &[], &[]).end();
     Cases::of("M1")
         .fail("from three voters to one in a single step", leader().configure(1, SECOND, &[1], &[], &[]).end(),
             "s1 replaced the voters s1, s2 and s3 with s1 in a single step.",
             &["s1#15 entry 2: the voters are s1"])
-        .fail("a joint configuration that omits an old voter", foreign,
+        .fail("a joint configuration that omits an old voter", wrong_outgoing,
             "s1 appended a joint configuration with the old voters s1 and s2, but the voters were s1, s2 and s3.",
             &["s1#15 entry 2: the voters are s1 and s2"])
         .fail("a joint configuration followed by a third set of voters",
@@ -105,7 +105,7 @@ fn one_change_at_a_time() -> Cases {
 
 #[rustfmt::skip]
 fn uses_latest_configuration() -> Cases {
-    let with_missing = |missing: u64, voters: &[u8], learners: &[u8]| {
+    let with_missing_records = |missing: u64, voters: &[u8], learners: &[u8]| {
         let mut script = leader();
         let [voters, learners]: [Vec<_>; 2] = [voters, learners].map(|numbers| numbers.iter().copied().map(s)
             .collect());
@@ -115,7 +115,7 @@ fn uses_latest_configuration() -> Cases {
         script.record(1, entry).write(1, &[SECOND]).skip(s(1), missing);
         script.copy(1, 2, 1, FIRST.index_and_term(), &[SECOND]).record(2, counts).recv(1, 2).end()
     };
-    let deaf = |missing| with_missing(missing, &[1, 2], &[]);
+    let without_learners = |missing| with_missing_records(missing, &[1, 2], &[]);
     let restarted = || {
         let mut script = leader();
         script.configure(1, SECOND, &[1, 2], &[], &[]).campaign(2, 2).grant(2, 3, 2).recv(2, 3).wins(2, 2);
@@ -124,16 +124,16 @@ fn uses_latest_configuration() -> Cases {
         script.heartbeat(2, 1, 2).end()
     };
     Cases::of("M3")
-        .fail("a follower waits for the commit", deaf(0),
+        .fail("a follower waits for the commit", without_learners(0),
             "s1 uses a configuration with the voters s1, s2 and s3, but the latest one in its log is entry \
              2, with the voters s1 and s2.",
             &["s1#19 the next step"])
-        .fail("a follower ignores a learner", with_missing(0, &[1, 2, 3], &[4]),
+        .fail("a follower ignores a learner", with_missing_records(0, &[1, 2, 3], &[4]),
             "s1 uses a configuration with the voters s1, s2 and s3 (learners: none), but the latest one in \
              its log is entry 2, with the voters s1, s2 and s3 (learners: s4).",
             &["s1#19 the next step"])
         .pass("used immediately, and until the entry is truncated", restarted(), 2)
-        .unknown("a record of the server is missing", deaf(1), "a configuration")
+        .unknown("a record of the server is missing", without_learners(1), "a configuration")
 }
 
 /// The leader replicates these entries to s2 and commits them.
@@ -188,7 +188,7 @@ fn learners_catch_up() -> Cases {
     };
     let promote = |mut script: Script| script.configure(1, THIRD, &[1, 2, 3, 4], &[], &[]).end();
     // s4 receives nothing after the change that makes it a learner.
-    let with_uncommitted = |uncommitted: &[Entry]| {
+    let with_uncommitted_entries = |uncommitted: &[Entry]| {
         let mut script = initial();
         replicate_and_commit(&mut script, 1, &[FIRST]).replicate(1, 4, 1, (0, 0), &[FIRST]);
         uncommitted.iter().for_each(|entry| { script.write(1, &[*entry]); });
@@ -199,7 +199,7 @@ fn learners_catch_up() -> Cases {
         use_configuration(&mut script, 2, &[1, 2, 3], &[4]).commit(1, 1, &entries);
         script.configure(1, (learner_index + 1, 1, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
-    let with_scripted = || {
+    let with_scripted_server = || {
         let mut script = with_learner().scripted(4);
         script.append(1, 4, 1, (0, 0), &[FIRST, SECOND]).appended(1, 4, 1).reply(4, 1, 1, 2).recv(1, 4).clone()
     };
@@ -216,15 +216,16 @@ fn learners_catch_up() -> Cases {
         script.configure(1, (6, 1, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
     // s1 promotes s4, but no other server receives the entry. s2, the next leader, still has s4 as a learner.
-    let by_next_leader = || {
+    let with_next_leader = || {
         let mut script = caught_up().configure(1, THIRD, &[1, 2, 3, 4], &[], &[]).clone();
         let noop = (3, 2, 0);
         script.election(2, 3, 2).write(2, &[noop]).replicate(2, 4, 2, SECOND.index_and_term(), &[noop]);
         script.replicate(2, 3, 2, (0, 0), &[FIRST, SECOND, noop]);
         use_configuration(&mut script, 3, &[1, 2, 3], &[4]).commit(2, 2, &[FIRST, SECOND, noop]);
-        let again = (4, 2, 0);
-        script.configure(2, again, &[1, 2, 3], &[], &[4]).replicate(2, 3, 2, noop.index_and_term(), &[again]);
-        script.commit(2, 2, &[again]).configure(2, (5, 2, 0), &[1, 2, 3, 4], &[], &[]).end()
+        let learner_entry = (4, 2, 0);
+        script.configure(2, learner_entry, &[1, 2, 3], &[], &[4])
+            .replicate(2, 3, 2, noop.index_and_term(), &[learner_entry]);
+        script.commit(2, 2, &[learner_entry]).configure(2, (5, 2, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
     // s4 has three entries from a leader that had no followers.
     let orphans = || {
@@ -262,10 +263,10 @@ fn learners_catch_up() -> Cases {
         })
         .pass("the learner has caught up", promote(caught_up()), 1)
         .pass("the learner has caught up for the second time", twice(true), 1)
-        .pass("the server had all entries before it became a learner", with_uncommitted(&[]), 1)
-        .pass("missing entries were not committed when it became a learner", with_uncommitted(&[(2, 1, 12)]), 1)
-        .pass("an earlier leader started to make it a voter", by_next_leader(), 2)
-        .pass("the learner is simulated by the test", promote(with_scripted()), 1)
+        .pass("the server had all entries before it became a learner", with_uncommitted_entries(&[]), 1)
+        .pass("missing entries were not committed when it became a learner", with_uncommitted_entries(&[(2, 1, 12)]), 1)
+        .pass("an earlier leader started to make it a voter", with_next_leader(), 2)
+        .pass("the learner is simulated by the test", promote(with_scripted_server()), 1)
         .unknown("the learner's acknowledgement is missing",
             promote(caught_up().lose(Action::AppendConfirm).clone()), "may \
             include an acknowledgement from s4")

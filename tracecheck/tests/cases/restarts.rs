@@ -13,7 +13,7 @@ const SECOND_TERM: Vote = (2, None);
 /// s2 has synced term 1, a vote for s1 and two entries. It then writes a third entry and term 2, and crashes before the
 /// next sync.
 fn crashed() -> Script {
-    let mut script = Script::started(3).real();
+    let mut script = Script::started(3).with_real_disks();
     script.vote(2, 1, 1).write_vote(2).write(2, &ALL_ENTRIES[..2]).sync(2).write(2, &ALL_ENTRIES[2..]);
     script.set(2, |state| (state.term, state.voted_for) = SECOND_TERM).write_vote(2).clone()
 }
@@ -29,7 +29,7 @@ fn restarted(vote: Vote, entries: &[Entry]) -> Script {
 }
 
 fn restarted_with_state(vote: Vote, entries: &[Entry], state: State) -> Script {
-    crashed().restart_bare(2, state).restored(2, vote, (0, 0), entries).joining(2).end()
+    crashed().restart_without_disk_record(2, state).restored(2, vote, (0, 0), entries).joining(2).end()
 }
 
 /// s2 writes a snapshot up to entry 2, compacts its log and crashes. It restarts with these contents.
@@ -40,14 +40,14 @@ fn with_snapshot(covered: (u64, u64), entries: &[Entry]) -> Script {
     script
         .snapshot(2, 2, 1, 7)
         .compact(2, 2)
-        .restart_bare(2, state)
+        .restart_without_disk_record(2, state)
         .restored(2, SECOND_TERM, covered, entries)
         .end()
 }
 
 /// An unsynced write replaced an entry and reached the disk anyway.
 fn replaced() -> Script {
-    let mut script = Script::started(3).real();
+    let mut script = Script::started(3).with_real_disks();
     script
         .write(2, &ALL_ENTRIES[..2])
         .sync(2)
@@ -55,15 +55,15 @@ fn replaced() -> Script {
         .sync(1);
     script.append(1, 2, 2, (1, 1), &[(2, 2, 22)]).log(2, 2, 2).appended(1, 2, 2);
     script.write_vote(2).write(2, &[(2, 2, 22)]);
-    script.restart_bare(2, State { term: 2, last_index: 2, last_term: 2, ..INITIAL_STATE });
+    script.restart_without_disk_record(2, State { term: 2, last_index: 2, last_term: 2, ..INITIAL_STATE });
     script.restored(2, SECOND_TERM, (0, 0), &[(1, 1, 11), (2, 2, 22)]).end()
 }
 
 #[rustfmt::skip]
 pub(super) fn cases() -> Vec<Cases> {
     let first = (1, Some(s(1)));
-    let unclear = || {
-        Script::of(3).real().log(2, 2, 1).start(2).restart_bare(2, INITIAL_STATE)
+    let unknown_disk = || {
+        Script::of(3).with_real_disks().log(2, 2, 1).start(2).restart_without_disk_record(2, INITIAL_STATE)
             .restored(2, (0, None), (0, 0), &ALL_ENTRIES).end()
     };
     const LATER_WRITES: &[&str] = &[
@@ -91,8 +91,8 @@ pub(super) fn cases() -> Vec<Cases> {
         .pass("a snapshot and the entries after it", with_snapshot((2, 1), &ALL_ENTRIES[2..]), 1)
         .pass("the snapshot did not reach the disk", with_snapshot((0, 0), &ALL_ENTRIES), 1)
         .vacuous("assumed durability", Script::started(3).restart(2, INITIAL_STATE).end())
-        .unknown("the previous contents are not known", unclear(), "what s2 had on its disk before s2.2#1")
-        .fail("the disk is empty", crashed().restart_bare(2, INITIAL_STATE).joining(2).end(),
+        .unknown("the previous contents are not known", unknown_disk(), "what s2 had on its disk before s2.2#1")
+        .fail("the disk is empty", crashed().restart_without_disk_record(2, INITIAL_STATE).joining(2).end(),
             "s2 restarted with term 0 and votedFor none on its disk, but the disk had contained term 1 and \
              votedFor s1.",
             LATER_WRITES);

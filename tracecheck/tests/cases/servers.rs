@@ -5,11 +5,11 @@ use crate::script::{INITIAL_STATE, Script, s};
 use tracecheck::schema::{Event, Kind};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![starts(), joins(), candidacies()]
+    vec![start_cases(), join_cases(), candidacy_cases()]
 }
 
 #[rustfmt::skip]
-fn starts() -> Cases {
+fn start_cases() -> Cases {
     Cases::of("S1")
         .fail("no start", Script::of(2).start(1).timeout(2).end(),
             "The first record of incarnation 1 of s2 is CoordFail, not ServerStart.",
@@ -25,7 +25,7 @@ fn starts() -> Cases {
 }
 
 #[rustfmt::skip]
-fn joins() -> Cases {
+fn join_cases() -> Cases {
     let started = || Script::started(3);
     Cases::of("S2")
         .fail("joined without joining first", started().joined(2).end(),
@@ -45,8 +45,8 @@ fn joins() -> Cases {
 }
 
 #[rustfmt::skip]
-fn candidacies() -> Cases {
-    let fired = || Script::started(3).timeout(1).clone();
+fn candidacy_cases() -> Cases {
+    let timer_fired = || Script::started(3).timeout(1).clone();
     let pre_vote = Event::PreVoteRequest { server_id: s(1), term: 1 };
     let in_term_4 = || Script::started(3).each(1..=3, |script, number| script.term(number, 4)).clone();
     let learner = || {
@@ -56,20 +56,20 @@ fn candidacies() -> Cases {
     };
     let message = "s1 had two election timeouts in a row without starting an election in between.";
     Cases::of("S3")
-        .fail("no election follows", fired().timeout(1).end(), message,
+        .fail("no election follows", timer_fired().timeout(1).end(), message,
             &["s1#2 no election follows this timeout", "s1#3 the next timeout"])
         .fail("a message from the coordinator of an older term",
             in_term_4().timeout(1).send(2, Kind::AppendRequest, 1, 3).recv(1, 2).timeout(1).end(), message,
             &["s1#2 no election follows this timeout", "s1#4 the next timeout"])
         .pass("becomes a candidate twice", Script::started(3).campaign(1, 1).campaign(1, 2).end(), 2)
         .pass("requests pre-votes twice",
-            fired().record(1, pre_vote.clone()).timeout(1).record(1, pre_vote).end(), 2)
-        .pass("receives a message from a coordinator", fired().heartbeat(2, 1, 0).timeout(1).end(), 1)
+            timer_fired().record(1, pre_vote.clone()).timeout(1).record(1, pre_vote).end(), 2)
+        .pass("receives a message from a coordinator", timer_fired().heartbeat(2, 1, 0).timeout(1).end(), 1)
         .pass("receives a higher term",
-            fired().send(2, Kind::AppendReply, 1, 5).term(1, 5).recv(1, 2).timeout(1).end(), 1)
-        .pass("grants a vote", fired().campaign(2, 1).grant(2, 1, 1).timeout(1).end(), 2)
+            timer_fired().send(2, Kind::AppendReply, 1, 5).term(1, 5).recv(1, 2).timeout(1).end(), 1)
+        .pass("grants a vote", timer_fired().campaign(2, 1).grant(2, 1, 1).timeout(1).end(), 2)
         .vacuous("not a voter", learner().timeout(4).timeout(4).end())
-        .vacuous("crashes, and the run ends", fired().restart(1, INITIAL_STATE).timeout(1).end())
-        .unknown("the candidacy is missing", fired().skip(s(1), 1).timeout(1).end(),
+        .vacuous("crashes, and the run ends", timer_fired().restart(1, INITIAL_STATE).timeout(1).end())
+        .unknown("the candidacy is missing", timer_fired().skip(s(1), 1).timeout(1).end(),
             "may include a candidacy of s1")
 }

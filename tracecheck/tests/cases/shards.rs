@@ -8,7 +8,7 @@ const INCOMPLETE: &str = "the trace is incomplete";
 const NO_LAYOUT: &str = "does not show the configuration";
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![single_owner(), data(), deletion(), layouts(), replicas(), availability()]
+    vec![single_owner(), data_cases(), deletion(), layout_cases(), replica_cases(), availability()]
 }
 
 /// Returns a sharded store in which c1 has invoked an operation.
@@ -22,7 +22,7 @@ fn appended() -> Script {
     invoked(&call).operation((11, 1), (op(1, 1), &call), done(), served("a")).clone()
 }
 
-fn settled(script: &mut Script) -> Script {
+fn end_settled(script: &mut Script) -> Script {
     script.emit(Node::Run, Event::ShardsSettled {}).end()
 }
 
@@ -59,7 +59,7 @@ fn single_owner() -> Cases {
         .unknown("no layout", Script::groups().loads(11, 0, served("")).end(), NO_LAYOUT)
 }
 
-fn data() -> Cases {
+fn data_cases() -> Cases {
     let call = append("k3", "a");
     let swap = cas("k3", "", "a");
     let write = (op(1, 1), &call);
@@ -119,17 +119,18 @@ fn deletion() -> Cases {
         Script::sharded().freezes("").command(21, 1, ("Install", 2), served("")).layout((2, 2), None).clone()
     };
     Cases::of("G3")
-        .pass("the old copy is deleted", settled(Script::sharded().moves("")), 1)
+        .pass("the old copy is deleted", end_settled(Script::sharded().moves("")), 1)
         .vacuous("there is still time", installed().end())
         .fail(
             "the old copy is kept",
-            settled(&mut installed()),
+            end_settled(&mut installed()),
             "g1 still holds shard 3, which belongs to g2 in the completed configuration 2.",
             &["s11#4 never deleted", "run#3 the time is up"],
         )
         .fail(
             "the command to delete it is sent only once",
-            settled(installed().emit(c(9), Event::ShardSend { to: s(11).into(), shard: 3, what: "Delete".to_owned() })),
+            end_settled(installed().emit(c(9), Event::ShardSend { to: s(11)
+                .into(), shard: 3, what: "Delete".to_owned() })),
             "c9 got no reply to its `Delete` for shard 3 and did not send it again, so g1 still holds the shard.",
             &["c9#1 never answered", "run#3 the time is up"],
         )
@@ -140,17 +141,17 @@ fn deletion() -> Cases {
              assigns the shard to g2.",
             &["s11#8 stored"],
         )
-        .unknown("no layout", settled(&mut Script::groups()), NO_LAYOUT)
+        .unknown("no layout", end_settled(&mut Script::groups()), NO_LAYOUT)
 }
 
-fn layouts() -> Cases {
-    let moving = || Script::sharded().layout((1, 1), Some((2, 2))).clone();
+fn layout_cases() -> Cases {
+    let move_in_progress = || Script::sharded().layout((1, 1), Some((2, 2))).clone();
     Cases::of("G4")
         .pass("a change", Script::sharded().moves("").end(), 2)
-        .pass("the same layout twice", moving().layout((1, 1), Some((2, 2))).end(), 2)
+        .pass("the same layout twice", move_in_progress().layout((1, 1), Some((2, 2))).end(), 2)
         .fail(
             "a change in progress is replaced",
-            moving().layout((1, 1), Some((2, 1))).end(),
+            move_in_progress().layout((1, 1), Some((2, 1))).end(),
             "c9 replaced configuration 2, which c9 had stored, while its change was in progress.",
             &["s1#3 the earlier layout", "s1#4 replaces it"],
         )
@@ -169,7 +170,7 @@ fn layouts() -> Cases {
         )
         .fail(
             "a change is withdrawn",
-            moving().layout((1, 1), None).end(),
+            move_in_progress().layout((1, 1), None).end(),
             "c9 overwrote the layout, and withdrew configuration 2 while its change was in progress.",
             &["s1#3 the earlier layout", "s1#4 replaces it"],
         )
@@ -185,10 +186,14 @@ fn layouts() -> Cases {
             "c9 declared the change to configuration 2 complete, but g2 does not serve shard 3 yet.",
             &["s11#4 g1 holds it", "s1#4 declared complete"],
         )
-        .unknown("records are missing", moving().skip(s(1), 1).layout((1, 1), Some((2, 1))).end(), INCOMPLETE)
+        .unknown(
+            "records are missing",
+            move_in_progress().skip(s(1), 1).layout((1, 1), Some((2, 1))).end(),
+            INCOMPLETE,
+        )
 }
 
-fn replicas() -> Cases {
+fn replica_cases() -> Cases {
     let moved = || Script::sharded().moves("").clone();
     Cases::of("G5")
         .pass(

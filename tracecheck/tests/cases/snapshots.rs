@@ -12,7 +12,7 @@ pub(super) fn cases() -> Vec<Cases> {
 
 /// s1 is the leader and has replicated its four entries to s2.
 fn replicated() -> Script {
-    Script::led().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).clone()
+    Script::with_leader().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).clone()
 }
 
 /// s1 sends s2 a snapshot up to `index`. Afterwards, s2's log ends at `last`.

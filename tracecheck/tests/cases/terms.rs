@@ -5,13 +5,13 @@ use crate::script::{INITIAL_STATE, Script, s};
 use tracecheck::schema::{Action, Event, Kind, RejectReason, Role, State, Timer};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![terms(), adopts_higher_terms(), stale()]
+    vec![term_cases(), adopts_higher_terms(), stale_message_cases()]
 }
 
 #[rustfmt::skip]
-fn terms() -> Cases {
+fn term_cases() -> Cases {
     let started = || Script::started(3);
-    let real = || Script::started(3).real();
+    let real = || Script::started(3).with_real_disks();
     Cases::of("E1")
         .fail("the term decreases",
             started().term(1, 5).term(2, 3).timeout(1).term(1, 4)
@@ -65,7 +65,7 @@ fn receives_term_3(kind: Kind, own_term: u64) -> Script {
 #[rustfmt::skip]
 fn adopts_higher_terms() -> Cases {
     let ignored = || receives_term_3(Kind::VoteRequest, 1);
-    let live = || {
+    let with_live_leader = || {
         Script::started(3).term(1, 1).heartbeat(1, 2, 1).campaign(3, 2).send(3, Kind::VoteRequest, 2, 2).recv(2, 3)
             .refuse(2, 3, 2, Some(RejectReason::LiveLeader)).timeout(2).end()
     };
@@ -84,7 +84,7 @@ fn adopts_higher_terms() -> Cases {
             "s1, the leader of term 1, received the higher term 4 from s3, but remained leader in that term.",
             &["s1#10 receives term 4"])
         .pass("the higher term is adopted", receives_term_3(Kind::AppendReply, 3).end(), 1)
-        .pass("ignored because of a live leader", live(), 2)
+        .pass("ignored because of a live leader", with_live_leader(), 2)
         .vacuous("stopped before the refusal", ignored().stopped())
         .vacuous("crashed before the refusal", ignored().crash(2).end())
         .vacuous("a pre-vote", receives_term_3(Kind::PreVoteRequest, 1).end())
@@ -94,9 +94,15 @@ fn adopts_higher_terms() -> Cases {
 }
 
 /// s1 is in term 5 when a message from s2 arrives. It resets timers and changes its state.
-fn receives(kind: Kind, term: u64, armed: &[Timer], change: fn(&mut State)) -> Script {
+fn receive_message(kind: Kind, term: u64, armed: &[Timer], change: fn(&mut State)) -> Script {
     let mut script = Script::started(3);
-    script.term(1, 5).timeout(1).send(2, kind, 1, term).set(1, change).recv_arming(1, 2, armed).clone()
+    script
+        .term(1, 5)
+        .timeout(1)
+        .send(2, kind, 1, term)
+        .set(1, change)
+        .recv_resetting_timers(1, 2, armed)
+        .clone()
 }
 
 /// s2, in term 3, refuses a request that s1 sent in term `request_term`. s1, now in term 5, abandons its candidacy.
@@ -115,7 +121,7 @@ fn refused(request_term: u64) -> Script {
 }
 
 #[rustfmt::skip]
-fn stale() -> Cases {
+fn stale_message_cases() -> Cases {
     let unchanged: fn(&mut State) = |_| {};
     let own_write = || {
         Script::started(3).set(1, |state| (state.term, state.role, state.last_index) = (5, Role::Leader, 3)).timeout(1)
@@ -126,18 +132,18 @@ fn stale() -> Cases {
         script.records[0].state = None;
         script.send(2, Kind::AppendRequest, 1, 2).term(1, 5).recv(1, 2).end()
     };
-    let leading = |change: fn(&mut State)| {
+    let as_leader = |change: fn(&mut State)| {
         Script::started(3)
             .set(1, |state| (state.term, state.role, state.last_index, state.last_term) = (5, Role::Leader, 3, 5))
             .timeout(1).send(2, Kind::AppendRequest, 1, 4).set(1, change).recv(1, 2).end()
     };
     Cases::of("E9")
-        .fail("resets a timer", receives(Kind::AppendRequest, 2, &[Timer::Election], unchanged).end(),
+        .fail("resets a timer", receive_message(Kind::AppendRequest, 2, &[Timer::Election], unchanged).end(),
             "s1 received an AppendEntries RPC with stale term 2 while it was in term 5, and reset its \
              election timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 2"])
         .fail("changes the leader, the vote and the commit index",
-            receives(Kind::InstallRequest, 4, &[], |state| {
+            receive_message(Kind::InstallRequest, 4, &[], |state| {
                 (state.voted_for, state.leader_id, state.commit_index) = (Some(s(3)), Some(s(2)), 3);
             }).end(),
             "s1 received an InstallSnapshot RPC with stale term 4 while it was in term 5, and changed its \
@@ -145,14 +151,14 @@ fn stale() -> Cases {
              3.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("counts an old vote",
-            receives(Kind::VoteReply, 4, &[Timer::Quorum, Timer::Heartbeat], |state| {
+            receive_message(Kind::VoteReply, 4, &[Timer::Quorum, Timer::Heartbeat], |state| {
                 (state.role, state.leader_id) = (Role::Leader, Some(s(1)));
             }).end(),
             "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed its \
              role from follower to leader and reset its quorum timer and heartbeat timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("resets a timer because of an old pre-vote",
-            receives(Kind::PreVoteRequest, 4, &[Timer::Election], unchanged).end(),
+            receive_message(Kind::PreVoteRequest, 4, &[Timer::Election], unchanged).end(),
             "s1 received a PreVote request with stale term 4 while it was in term 5, and reset its election timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("gives up because an old request was refused", refused(4),
@@ -160,20 +166,20 @@ fn stale() -> Cases {
              role from candidate to follower.",
             &["s1#2 s1 is in term 5", "s1#4 a message with term 4"])
         .vacuous("gives up because the current request was refused", refused(5))
-        .fail("a leader accepts an old entry", leading(|state| (state.last_index, state.last_term) = (4, 4)),
+        .fail("a leader accepts an old entry", as_leader(|state| (state.last_index, state.last_term) = (4, 4)),
             "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and changed its \
              last log index from 3 to 4.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
-        .fail("a leader loses an entry", leading(|state| state.last_index = 2),
+        .fail("a leader loses an entry", as_leader(|state| state.last_index = 2),
             "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and changed its \
              last log index from 3 to 2.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
-        .pass("a leader appends its own entry in the same step", leading(|state| state.last_index = 4), 1)
-        .pass("changes nothing", receives(Kind::AppendReply, 2, &[], unchanged).end(), 1)
+        .pass("a leader appends its own entry in the same step", as_leader(|state| state.last_index = 4), 1)
+        .pass("changes nothing", receive_message(Kind::AppendReply, 2, &[], unchanged).end(), 1)
         .pass("a commit after the leader's own write", own_write(), 1)
-        .vacuous("the server's own term", receives(Kind::AppendRequest, 5, &[Timer::Election], unchanged).end())
-        .vacuous("a granted pre-vote", receives(Kind::PreVoteReply, 4, &[], unchanged).end())
-        .unknown("no state", receives(Kind::AppendRequest, 2, &[], unchanged).strip_state(Action::Recv).end(),
+        .vacuous("the server's own term", receive_message(Kind::AppendRequest, 5, &[Timer::Election], unchanged).end())
+        .vacuous("a granted pre-vote", receive_message(Kind::PreVoteReply, 4, &[], unchanged).end())
+        .unknown("no state", receive_message(Kind::AppendRequest, 2, &[], unchanged).strip_state(Action::Recv).end(),
             "s1#3 (Recv) has no state")
         .unknown("no previous state", stateless(), "no record before s1#2 shows the state of s1")
 }

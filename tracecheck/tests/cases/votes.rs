@@ -11,11 +11,11 @@ pub(super) fn cases() -> Vec<Cases> {
 #[rustfmt::skip]
 fn requested_votes() -> Cases {
     let started = || Script::started(3);
-    let in_a_gap = || {
+    let vote_in_gap = || {
         started().campaign(1, 1).send(1, Kind::VoteRequest, 2, 1).vote(2, 1, 1).recv(2, 1).confirm(2, 1, 1)
             .lose(Action::VoteRequest).end()
     };
-    let with_scripted = || {
+    let with_scripted_server = || {
         Script::of(3).scripted(3).start(1).start(2).term(3, 1).request_votes(3, 1).confirm(3, 2, 9)
             .send(3, Kind::VoteRequest, 1, 1).vote(1, 1, 3).recv(1, 3).confirm(1, 3, 1).end()
     };
@@ -29,16 +29,16 @@ fn requested_votes() -> Cases {
         .pass("a vote and a refusal",
             started().election(1, 2, 1).recv_vote(1, 3, 1).term(3, 2)
                 .refuse(3, 1, 1, Some(RejectReason::HigherTerm)).end(), 2)
-        .pass("a candidate simulated by the test", with_scripted(), 1)
-        .unknown("the request is missing", in_a_gap(), "may include the RequestVote")
+        .pass("a candidate simulated by the test", with_scripted_server(), 1)
+        .unknown("the request is missing", vote_in_gap(), "may include the RequestVote")
 }
 
 #[rustfmt::skip]
 fn one_vote() -> Cases {
     let two_candidates = || Script::started(3).campaign(1, 4).campaign(3, 4).clone();
-    let real = || Script::started(3).real().campaign(1, 4).campaign(3, 4).clone();
+    let real = || Script::started(3).with_real_disks().campaign(1, 4).campaign(3, 4).clone();
     let restored = State { term: 4, voted_for: Some(s(1)), ..INITIAL_STATE };
-    let with_scripted = || {
+    let with_scripted_server = || {
         let mut script = Script::started(2).scripted(3);
         script.header.servers.push(s(3));
         script.header.voters.push(s(3));
@@ -63,7 +63,8 @@ fn one_vote() -> Cases {
             real().grant(1, 2, 4).grant(1, 2, 4).restart(2, restored).grant(1, 2, 4).end(), 3)
         .pass("a vote that was neither sent nor stored",
             real().recv_vote(1, 2, 4).vote(2, 4, 1).confirm(2, 1, 4).restart(2, INITIAL_STATE).grant(3, 2, 4).end(), 3)
-        .pass("a voter simulated by the test", with_scripted(), 1)
-        .unknown("no restored state", Script::started(3).real().then(|script| script.records[0].state = None).end(),
+        .pass("a voter simulated by the test", with_scripted_server(), 1)
+        .unknown("no restored state",
+            Script::started(3).with_real_disks().then(|script| script.records[0].state = None).end(),
             "s1#1 (ServerStart) has no state")
 }

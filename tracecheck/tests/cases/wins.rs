@@ -5,7 +5,7 @@ use crate::script::{INITIAL_STATE, Script, s};
 use tracecheck::schema::{Kind, Role, State};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![quorums(), becomes_leader(), one_leader()]
+    vec![quorum_cases(), becomes_leader(), one_leader()]
 }
 
 /// s1 requests votes in term 1, and receives a vote from `voter`.
@@ -14,7 +14,7 @@ fn voted(servers: u8, voter: u8) -> Script {
 }
 
 #[rustfmt::skip]
-fn quorums() -> Cases {
+fn quorum_cases() -> Cases {
     let learner = || {
         let mut script = Script::started(4);
         script.header.voters.truncate(3);

@@ -15,7 +15,7 @@ fn checker_agrees_with_the_reference() {
 #[test]
 fn correct_histories_of_any_size_are_linearizable() {
     let mixes = [[2, 1, 0, 0, 0], [2, 1, 0, 2, 0], [2, 0, 3, 0, 0], [4, 1, 3, 2, 1]];
-    let mut decided = 0;
+    let mut decided_count = 0;
     for seed in 0..240 {
         let plan = Plan {
             clients: [3, 8, 30][seed as usize % 3],
@@ -31,7 +31,7 @@ fn correct_histories_of_any_size_are_linearizable() {
         let budget = Budget { steps: 20_000, ..Budget::default() };
         for depth_first in [Some(500), None] {
             match check(&history, Budget { depth_first, ..budget }) {
-                Verdict::Linearizable { .. } => decided += 1,
+                Verdict::Linearizable { .. } => decided_count += 1,
                 Verdict::Unknown(_) => {}
                 Verdict::Violation(explanation) => {
                     panic!("seed {seed}, {plan:?}: {}\n{}", explanation.sentence, explanation.picture(100))
@@ -39,7 +39,7 @@ fn correct_histories_of_any_size_are_linearizable() {
             }
         }
     }
-    assert!(decided > 400, "only {decided} of 480 histories were decided");
+    assert!(decided_count > 400, "only {decided_count} of 480 histories were decided");
 }
 
 /// The two algorithms for gets and puts of unique values agree on histories that are too long for the reference

@@ -6,15 +6,15 @@ use tracecheck::linear::formats::{Format, load, value};
 
 /// Returns a random value in two forms: with arbitrary formatting, and in its shortest form.
 fn random_value(random: &mut Pcg64Mcg, depth: u32) -> (String, String) {
-    let same = |text: &str| (text.to_owned(), text.to_owned());
+    let unchanged = |text: &str| (text.to_owned(), text.to_owned());
     let (written, normalized) = match random.random_range(0..if depth == 0 { 7 } else { 12 }) {
-        0 => same("nil"),
-        1 => same([":a", ":a.b/c-d", "sym", "true", "1/2", "-0.5e3"][random.random_range(0..6)]),
+        0 => unchanged("nil"),
+        1 => unchanged([":a", ":a.b/c-d", "sym", "true", "1/2", "-0.5e3"][random.random_range(0..6)]),
         2 => ("+17N".to_owned(), "17".to_owned()),
-        3 => same("\"a b; #{\""),
+        3 => unchanged("\"a b; #{\""),
         4 => ("\"\\u0041\\ud83d\\ude00\"".to_owned(), "\"A😀\"".to_owned()),
         5 => ("\\newline".to_owned(), "\"\\n\"".to_owned()),
-        6 => same("\"\\\\ \\\" é\""),
+        6 => unchanged("\"\\\\ \\\" é\""),
         kind => {
             let count = random.random_range(0..4);
             let mut items: Vec<(String, String)> =

@@ -44,7 +44,7 @@ struct Generator {
     names: u64,
     unknown: usize,
     /// Operations with an unknown outcome that may still take effect.
-    floating: Vec<usize>,
+    unresolved: Vec<usize>,
     map: BTreeMap<String, String>,
     /// The values that each key has held.
     past_values: BTreeMap<String, Vec<String>>,
@@ -54,7 +54,7 @@ struct Generator {
 /// Creates a history.
 pub(crate) fn generate(plan: Plan, seed: u64) -> Vec<Operation> {
     let clients = (1..=plan.clients).map(|number| (number, None)).collect();
-    let mut maker = Generator {
+    let mut generator = Generator {
         plan,
         random: Pcg64Mcg::seed_from_u64(seed),
         now: 0,
@@ -62,17 +62,17 @@ pub(crate) fn generate(plan: Plan, seed: u64) -> Vec<Operation> {
         clients,
         names: plan.clients,
         unknown: 0,
-        floating: Vec::new(),
+        unresolved: Vec::new(),
         map: BTreeMap::new(),
         past_values: BTreeMap::new(),
         next_value: 0,
     };
-    while maker.operations.len() < plan.operations
-        || maker.clients.iter().any(|(_, pending)| pending.is_some())
+    while generator.operations.len() < plan.operations
+        || generator.clients.iter().any(|(_, pending)| pending.is_some())
     {
-        maker.turn();
+        generator.step();
     }
-    maker.operations
+    generator.operations
 }
 
 /// Converts the operations to a history for the checker.
@@ -90,10 +90,10 @@ impl Generator {
     }
 
     /// Performs the next step of a random client.
-    fn turn(&mut self) {
-        if !self.floating.is_empty() && self.chance(20) {
-            let index = self.random.random_range(0..self.floating.len());
-            let index = self.floating.swap_remove(index);
+    fn step(&mut self) {
+        if !self.unresolved.is_empty() && self.chance(20) {
+            let index = self.random.random_range(0..self.unresolved.len());
+            let index = self.unresolved.swap_remove(index);
             self.effect(index);
         }
         let position = self.random.random_range(0..self.clients.len());
@@ -170,7 +170,7 @@ impl Generator {
         if self.chance(500) {
             self.operations[index].returned = Some(self.now);
         }
-        self.floating.push(index);
+        self.unresolved.push(index);
     }
 
     /// Applies an operation and returns its result.

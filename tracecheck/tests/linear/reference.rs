@@ -7,9 +7,9 @@ use tracecheck::schema::{KvCall, KvOutcome};
 
 /// Tries every order. Intended for about ten operations.
 pub(crate) fn is_linearizable(operations: &[Operation]) -> bool {
-    let counted: Vec<&Operation> =
+    let relevant_operations: Vec<&Operation> =
         operations.iter().filter(|operation| operation.outcome != KvOutcome::Failed {}).collect();
-    extend(&counted, &mut vec![false; counted.len()], &BTreeMap::new())
+    extend(&relevant_operations, &mut vec![false; relevant_operations.len()], &BTreeMap::new())
 }
 
 /// Returns the time by which an operation is known to have ended.

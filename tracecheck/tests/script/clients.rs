@@ -82,7 +82,7 @@ impl Script {
     }
 
     /// s1, the leader of term 1 with a log up to `last`, receives a reply showing that s2 still follows it.
-    pub(crate) fn still_leads(&mut self, last: Index) -> &mut Script {
+    pub(crate) fn confirm_leadership(&mut self, last: Index) -> &mut Script {
         self.replicate(1, 2, 1, (last, 1), &[])
     }
 
@@ -143,12 +143,12 @@ impl Script {
     /// A server forwards a request to another server, and both record it.
     pub(crate) fn forward(&mut self, from: u8, to: u8, op: Op, call: &KvCall) -> &mut Script {
         let (sender, receiver) = (s(from), s(to));
-        let (fwd, recvd) = match call.is_get() {
+        let (forward_event, received_event) = match call.is_get() {
             true => (Event::GetFwd { op, to: receiver }, Event::GetFwdRecvd { op, from: sender }),
             false => (Event::PutFwd { op, to: receiver }, Event::PutFwdRecvd { op, from: sender }),
         };
-        self.emit(sender, fwd);
-        self.kv_message(sender.into(), KvKind::Forward, receiver.into(), op).emit(receiver, recvd)
+        self.emit(sender, forward_event);
+        self.kv_message(sender.into(), KvKind::Forward, receiver.into(), op).emit(receiver, received_event)
     }
 
     pub(crate) fn received(&mut self, server: u8, op: Op, call: &KvCall) -> &mut Script {

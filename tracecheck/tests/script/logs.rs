@@ -106,7 +106,7 @@ impl Script {
 
     /// The leader's last message arrives, and the follower adopts its term. The log does not change.
     pub(crate) fn appended(&mut self, leader: u8, follower: u8, term: Term) -> &mut Script {
-        self.follows(follower, leader, term).recv_arming(follower, leader, &[Timer::Election])
+        self.follows(follower, leader, term).recv_resetting_timers(follower, leader, &[Timer::Election])
     }
 
     /// The server follows this leader.
@@ -199,13 +199,17 @@ impl Script {
     }
 
     /// Returns a script with three servers and empty logs, in which s1 has won term 1 with s2's vote.
-    pub(crate) fn led() -> Script {
+    pub(crate) fn with_leader() -> Script {
         Script::started(3).election(1, 2, 1).clone()
     }
 
     /// Returns a script in which s1, the leader of term 1, has replicated these entries to s2 and committed them. s2
     /// does not yet know that they are committed.
     pub(crate) fn committed(entries: &[Entry]) -> Script {
-        Script::led().write(1, entries).replicate(1, 2, 1, (0, 0), entries).commit(1, 1, entries).clone()
+        Script::with_leader()
+            .write(1, entries)
+            .replicate(1, 2, 1, (0, 0), entries)
+            .commit(1, 1, entries)
+            .clone()
     }
 }

@@ -63,7 +63,7 @@ impl Script {
         script
     }
 
-    pub(crate) fn real(mut self) -> Script {
+    pub(crate) fn with_real_disks(mut self) -> Script {
         self.header.durability = Durability::Real;
         self
     }
@@ -185,7 +185,7 @@ impl Script {
     /// The server crashes and restarts with this state. With real disks, a record shows that the disk held the same
     /// state and no entries.
     pub(crate) fn restart(&mut self, number: u8, restored: State) -> &mut Script {
-        self.restart_bare(number, restored);
+        self.restart_without_disk_record(number, restored);
         if self.header.durability == Durability::Real {
             let State { term, voted_for, .. } = restored;
             self.restored(number, (term, voted_for), (0, 0), &[]);
@@ -194,7 +194,7 @@ impl Script {
     }
 
     /// The server crashes and restarts with this state. No record shows the contents of the disk.
-    pub(crate) fn restart_bare(&mut self, number: u8, restored: State) -> &mut Script {
+    pub(crate) fn restart_without_disk_record(&mut self, number: u8, restored: State) -> &mut Script {
         self.crash(number).new_incarnation(s(number)).set(number, |state| *state = restored).start(number)
     }
 
@@ -275,11 +275,11 @@ impl Script {
 
     /// The last message from `from` to this server arrives.
     pub(crate) fn recv(&mut self, number: u8, from: u8) -> &mut Script {
-        self.recv_arming(number, from, &[])
+        self.recv_resetting_timers(number, from, &[])
     }
 
     /// Like `recv`, but the server also resets timers.
-    pub(crate) fn recv_arming(&mut self, number: u8, from: u8, armed: &[Timer]) -> &mut Script {
+    pub(crate) fn recv_resetting_timers(&mut self, number: u8, from: u8, armed: &[Timer]) -> &mut Script {
         self.recv_earlier(number, from, 0, armed)
     }
 

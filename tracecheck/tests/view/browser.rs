@@ -34,8 +34,8 @@ exec "$BROWSER" "$@" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 /// A page in a browser.
 pub(crate) struct Browser {
     child: Child,
-    to: ChildStdin,
-    from: Receiver<Vec<u8>>,
+    stdin: ChildStdin,
+    messages: Receiver<Vec<u8>>,
     session: Option<String>,
     sent: u64,
     /// The errors and policy violations that the page has caused.
@@ -86,16 +86,16 @@ impl Browser {
         let sent = 0;
         let session = None;
         let loaded = false;
-        let from_here = "file:".to_owned();
+        let allowed_prefix = "file:".to_owned();
         let mut browser = Browser {
             child,
-            to,
-            from,
+            stdin: to,
+            messages: from,
             session,
             sent,
             faults,
             loaded,
-            allowed_prefix: from_here,
+            allowed_prefix,
             _profile: profile,
         };
         let target = browser.call("Target.createTarget", json!({ "url": "about:blank" }));
@@ -116,7 +116,7 @@ impl Browser {
         if let Some(session) = &self.session {
             message["sessionId"] = json!(session);
         }
-        self.to.write_all(format!("{message}\0").as_bytes()).expect("the browser reads commands");
+        self.stdin.write_all(format!("{message}\0").as_bytes()).expect("the browser reads commands");
         loop {
             let mut answer = self.read_message();
             if answer["id"] == self.sent {
@@ -128,7 +128,7 @@ impl Browser {
     }
 
     fn read_message(&mut self) -> Value {
-        let message = self.from.recv_timeout(testkit::TIMEOUT).unwrap_or_else(|error| {
+        let message = self.messages.recv_timeout(testkit::TIMEOUT).unwrap_or_else(|error| {
             panic!("the browser does not respond: {error}; check whether it starts with {}", FLAGS.join(" "))
         });
         serde_json::from_slice(&message).expect("the response is valid JSON")
@@ -231,7 +231,7 @@ impl Drop for Browser {
     fn drop(&mut self) {
         self.session = None;
         let close = json!({ "id": 0, "method": "Browser.close" });
-        if self.to.write_all(format!("{close}\0").as_bytes()).is_err() {
+        if self.stdin.write_all(format!("{close}\0").as_bytes()).is_err() {
             let _ = self.child.kill();
         }
         let _ = self.child.wait();

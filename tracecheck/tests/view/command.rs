@@ -13,8 +13,8 @@ pub(crate) fn the_page_is_written_next_to_the_trace() {
     assert!(output.out.starts_with(&format!("{html}: 20 events, E3 was violated\n")), "{}", output.out);
     let first_page = fs::read(&html).expect("the page was written");
     cli.run(&["view", &invalid, "-o", "again.html"]);
-    let again = cli.run_with_input(&["view", "-"], &violating_trace("E3").text());
-    assert_eq!(again.code, 0, "{}", again.err);
+    let second_run = cli.run_with_input(&["view", "-"], &violating_trace("E3").text());
+    assert_eq!(second_run.code, 0, "{}", second_run.err);
     let other = html.replace("bad.html", "again.html");
     assert!(
         first_page == fs::read(other).expect("the second page was written"),

@@ -112,17 +112,17 @@ pub(crate) fn pages_support_themes_and_window_sizes() {
     let mut browser = Browser::start();
     let cli = Cli::new();
     let file = page(&cli, &violating_trace("L3"), &[]);
-    let paper = "getComputedStyle(document.body).backgroundColor";
+    let background_color = "getComputedStyle(document.body).backgroundColor";
     let mut seen = Vec::new();
     for scheme in ["light", "dark"] {
         browser.prefer(scheme);
         browser.open(&file);
         assert_eq!(browser.eval("document.documentElement.dataset.theme"), scheme);
-        seen.push(browser.eval(paper));
+        seen.push(browser.eval(background_color));
     }
     assert_ne!(seen[0], seen[1]);
     browser.key("t");
-    assert_eq!(browser.eval(paper), seen[0]);
+    assert_eq!(browser.eval(background_color), seen[0]);
     for width in [1440, 800, 380] {
         browser.size(width, 800);
         browser.open(&file);

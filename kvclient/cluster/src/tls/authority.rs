@@ -114,7 +114,7 @@ impl Authority {
     }
 
     /// Whether this certificate is the CA's own, from any year.
-    pub(crate) fn owns(&self, certificate: &CertificateDer<'_>) -> bool {
+    pub(crate) fn is_own_certificate(&self, certificate: &CertificateDer<'_>) -> bool {
         has_key(certificate, &self.key)
     }
 
@@ -178,7 +178,8 @@ impl Authority {
                 params.use_authority_key_identifier_extension = true;
             }
         }
-        let draft = params.signed_by(key, &Issuer::new(issuer, &self.key)).map_err(io::Error::other)?;
+        let draft_certificate =
+            params.signed_by(key, &Issuer::new(issuer, &self.key)).map_err(io::Error::other)?;
 
         // The issuer must equal the CA's subject byte for byte. rcgen cannot write every name, for example
         // `DC=corp, DC=example`, so put it in and sign again.
@@ -192,7 +193,7 @@ impl Authority {
                 });
             })
         };
-        let mut parts = split(draft.der())?;
+        let mut parts = split(draft_certificate.der())?;
         let mut fields = split(&parts[0])?;
         fields[ISSUER_FIELD] = authority.subject().as_raw().to_vec();
         parts[0] = join(&fields);

@@ -177,7 +177,7 @@ pub fn renew_authority(folder: &Path, year: i32) -> io::Result<()> {
     let authority = open_authority(folder)?.renewed(year)?;
     let path = folder.join("ca.pem");
     let mut others = read_certificates(&path)?;
-    others.retain(|certificate| !authority.owns(certificate));
+    others.retain(|certificate| !authority.is_own_certificate(certificate));
     replace(&path, &to_pem([&authority.certificate].into_iter().chain(&others)))
 }
 

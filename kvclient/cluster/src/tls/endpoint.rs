@@ -76,7 +76,7 @@ struct LoadedConfig {
     file_checksums: [Option<u32>; 3],
     checked_at: Instant,
     /// The most recently logged reason for rejecting the current files.
-    refused: Option<String>,
+    last_rejection: Option<String>,
 }
 
 /// The TLS configuration of one server or client. Clones share it.
@@ -108,8 +108,12 @@ impl Tls {
     pub fn open(files: Files) -> Result<Tls, TlsError> {
         let file_checksums = checksums(&files);
         let config = Arc::new(configure(&files)?);
-        let loaded =
-            Mutex::new(LoadedConfig { config, file_checksums, checked_at: Instant::now(), refused: None });
+        let loaded = Mutex::new(LoadedConfig {
+            config,
+            file_checksums,
+            checked_at: Instant::now(),
+            last_rejection: None,
+        });
         Ok(Tls { inner: Arc::new(Inner { files, loaded }) })
     }
 
@@ -126,10 +130,10 @@ impl Tls {
     pub fn check_server(&self, server: impl std::fmt::Display) -> Result<(), TlsError> {
         let Files { authority, certificate, .. } = &self.inner.files;
         let config = self.config();
-        let unusable = |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
+        let unfit_error = |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
         let name = server_name(&server);
         if !is_valid_for(&config.chain[0], &name) {
-            return unusable(wrong_server_message(&config.chain[0], &name));
+            return unfit_error(wrong_server_message(&config.chain[0], &name));
         }
         let wrong_authority = wrong_authority_message(authority);
         match config
@@ -137,7 +141,7 @@ impl Tls {
             .find_problems(&config.chain, &BTreeSet::from([name]), authority, UnixTime::now())
             .take(&wrong_authority)
         {
-            Some(reason) => unusable(reason),
+            Some(reason) => unfit_error(reason),
             None => Ok(()),
         }
     }
@@ -175,17 +179,17 @@ impl Tls {
                     Ok(config) => {
                         loaded.config = Arc::new(config);
                         loaded.file_checksums = file_checksums;
-                        loaded.refused = None;
+                        loaded.last_rejection = None;
                         tracing::info!("new certificates loaded; they apply to new connections");
                     }
                     Err(error) => {
                         let error = Some(error.to_string());
-                        if loaded.refused != error {
+                        if loaded.last_rejection != error {
                             tracing::error!(
                                 "cannot use the new certificates; keeping the previous ones: {}",
                                 error.as_deref().unwrap_or_default()
                             );
-                            loaded.refused = error;
+                            loaded.last_rejection = error;
                         }
                     }
                 }
@@ -277,10 +281,10 @@ impl Config {
     fn replace_with(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
         let Some(certificate) = self.chain.first() else { return Ok(new) };
         let servers = servers(certificate);
-        let objections = |config: &Config| {
+        let find_problems = |config: &Config| {
             config.verifier.find_problems(&config.chain, &servers, &files.authority, UnixTime::now())
         };
-        match objections(&new).difference(&objections(self)).next() {
+        match find_problems(&new).difference(&find_problems(self)).next() {
             Some(reason) => Err(TlsError::Unfit { path: files.certificate.clone(), why: reason.clone() }),
             None => Ok(new),
         }
@@ -315,30 +319,30 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 }
 
 fn configure(files: &Files) -> Result<Config, TlsError> {
-    let unusable = |path: &Path, reason: String| TlsError::Unfit { path: path.to_owned(), why: reason };
+    let unfit_error = |path: &Path, reason: String| TlsError::Unfit { path: path.to_owned(), why: reason };
     let authorities = certificates(&files.authority)?;
     let verifier =
-        Verifier::new(&authorities).map_err(|error| unusable(&files.authority, error.to_string()))?;
+        Verifier::new(&authorities).map_err(|error| unfit_error(&files.authority, error.to_string()))?;
     let provider = provider();
     let client_config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
-        .map_err(|error| unusable(&files.authority, error.to_string()))?
-        .with_webpki_verifier(verifier.for_servers.clone());
+        .map_err(|error| unfit_error(&files.authority, error.to_string()))?
+        .with_webpki_verifier(verifier.server_verifier.clone());
     if files.certificate.as_os_str().is_empty() {
         let expiry = expiry_times(&authorities, &authorities)
-            .map_err(|error| unusable(&files.authority, error.to_string()))?;
+            .map_err(|error| unfit_error(&files.authority, error.to_string()))?;
         let connector = Arc::new(client_config.with_no_client_auth()).into();
         return Ok(Config { connector, acceptors: None, chain: Vec::new(), expiry, verifier });
     }
 
     let chain = certificates(&files.certificate)?;
     let expiry = expiry_times(&chain, &authorities)
-        .map_err(|error| unusable(&files.certificate, error.to_string()))?;
+        .map_err(|error| unfit_error(&files.certificate, error.to_string()))?;
     let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
     let certificate_error = |error: rustls::Error| {
         let other_key = matches!(error, rustls::Error::InconsistentKeys(_));
         let mismatch = || format!("the certificate does not match the key in {}", files.key.display());
-        unusable(&files.certificate, if other_key { mismatch() } else { error.to_string() })
+        unfit_error(&files.certificate, if other_key { mismatch() } else { error.to_string() })
     };
 
     let client_config =
@@ -351,15 +355,19 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
             })
             .map_err(certificate_error)
     };
-    let acceptors =
-        [server_config(verifier.for_clients.clone())?, server_config(verifier.for_optional_clients.clone())?];
-    let mut for_http2 = acceptors.clone();
-    for config in &mut for_http2 {
+    let acceptors = [
+        server_config(verifier.client_verifier.clone())?,
+        server_config(verifier.optional_client_verifier.clone())?,
+    ];
+    let mut http2_acceptors = acceptors.clone();
+    for config in &mut http2_acceptors {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     }
     Ok(Config {
         connector: Arc::new(client_config).into(),
-        acceptors: Some([acceptors, for_http2].map(|configs| configs.map(|config| Arc::new(config).into()))),
+        acceptors: Some(
+            [acceptors, http2_acceptors].map(|configs| configs.map(|config| Arc::new(config).into())),
+        ),
         chain,
         expiry,
         verifier,

@@ -85,7 +85,11 @@ impl Trust {
         let Some(PeerCertificate { chain, verified_at }) = &self.certificate else { return true };
         let config = self.tls.config();
         let is_valid = self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config))
-            || config.verifier.for_clients.verify_client_cert(&chain[0], &chain[1..], *verified_at).is_ok();
+            || config
+                .verifier
+                .client_verifier
+                .verify_client_cert(&chain[0], &chain[1..], *verified_at)
+                .is_ok();
         self.accepted_by = is_valid.then_some(config);
         is_valid
     }

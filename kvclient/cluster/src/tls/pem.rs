@@ -45,7 +45,7 @@ impl Replacement {
         let file =
             if text.contains("PRIVATE KEY") { private::create(temporary) } else { File::create(temporary) };
         file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
-            .map_err(|error| replacement.failure(&error))?;
+            .map_err(|error| replacement.write_error(&error))?;
         Ok(replacement)
     }
 
@@ -54,10 +54,10 @@ impl Replacement {
         let folder =
             self.path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let sync = |()| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
-        fs::rename(&self.temporary, &self.path).and_then(sync).map_err(|error| self.failure(&error))
+        fs::rename(&self.temporary, &self.path).and_then(sync).map_err(|error| self.write_error(&error))
     }
 
-    fn failure(&self, error: &io::Error) -> io::Error {
+    fn write_error(&self, error: &io::Error) -> io::Error {
         io::Error::new(error.kind(), format!("cannot write {}: {error}", self.path.display()))
     }
 }

@@ -68,7 +68,7 @@ impl RotationStatus {
         };
         let trusted = read_certificates(&files.authority).unwrap_or_default();
         let authority = Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
-        let has_key = authority.is_ok_and(|authority| authority.owns(&new_authority));
+        let has_key = authority.is_ok_and(|authority| authority.is_own_certificate(&new_authority));
         let is_old = |certificate: &CertificateDer<'_>| {
             !is_issued_by(certificate, &new_authority) && !Names::of(certificate).is_server() && !has_key
         };
@@ -122,7 +122,7 @@ impl IssuerFiles {
         };
         if step >= Step::TrustsBoth {
             let trusted = read_certificates(authority)?;
-            if !trusted.iter().any(|certificate| new_authority.owns(certificate)) {
+            if !trusted.iter().any(|certificate| new_authority.is_own_certificate(certificate)) {
                 replace(authority, &to_pem([&new_authority.certificate].into_iter().chain(&trusted)))?;
             }
             let key = new_authority

@@ -21,10 +21,10 @@ use x509_parser::time::ASN1Time;
 
 /// Verifies certificates the way other servers do.
 pub(crate) struct Verifier {
-    pub(crate) for_servers: Arc<WebPkiServerVerifier>,
-    pub(crate) for_clients: Arc<dyn ClientCertVerifier>,
+    pub(crate) server_verifier: Arc<WebPkiServerVerifier>,
+    pub(crate) client_verifier: Arc<dyn ClientCertVerifier>,
     /// Also accepts callers without a certificate.
-    pub(crate) for_optional_clients: Arc<dyn ClientCertVerifier>,
+    pub(crate) optional_client_verifier: Arc<dyn ClientCertVerifier>,
 }
 
 impl Verifier {
@@ -34,12 +34,16 @@ impl Verifier {
             roots.add(certificate.clone()).map_err(io::Error::other)?;
         }
         let roots = Arc::new(roots);
-        let callers = || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let client_verifier_builder =
+            || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider());
         Ok(Verifier {
-            for_servers: servers.build().map_err(io::Error::other)?,
-            for_clients: callers().build().map_err(io::Error::other)?,
-            for_optional_clients: callers().allow_unauthenticated().build().map_err(io::Error::other)?,
+            server_verifier: servers.build().map_err(io::Error::other)?,
+            client_verifier: client_verifier_builder().build().map_err(io::Error::other)?,
+            optional_client_verifier: client_verifier_builder()
+                .allow_unauthenticated()
+                .build()
+                .map_err(io::Error::other)?,
         })
     }
 
@@ -54,12 +58,12 @@ impl Verifier {
     ) -> BTreeSet<String> {
         let first = &chain[0];
         let others = &chain[1..];
-        let as_server = servers.iter().filter_map(|name| {
+        let server_errors = servers.iter().filter_map(|name| {
             let name = ServerName::try_from(name.as_str()).ok()?;
-            self.for_servers.verify_server_cert(first, others, &name, &[], now).err()
+            self.server_verifier.verify_server_cert(first, others, &name, &[], now).err()
         });
-        let as_client = self.for_clients.verify_client_cert(first, others, now).err();
-        as_server.chain(as_client).map(|error| describe_error(first, error, authority)).collect()
+        let client_error = self.client_verifier.verify_client_cert(first, others, now).err();
+        server_errors.chain(client_error).map(|error| describe_error(first, error, authority)).collect()
     }
 }
 

@@ -24,8 +24,8 @@ pub(crate) fn expiry_times(
     chain: &[CertificateDer<'_>],
     authorities: &[CertificateDer<'_>],
 ) -> Result<Expiry, x509_parser::error::X509Error> {
-    let chain = parsed(chain)?;
-    let authorities = parsed(authorities)?;
+    let chain = parse_all(chain)?;
+    let authorities = parse_all(authorities)?;
     let first = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
     // During CA rotation there are two CAs, usually with the same name.
     let has_signed = |issuer: &&X509Certificate<'_>| {
@@ -86,7 +86,7 @@ pub(crate) fn subject_alt_names(certificate: &CertificateDer<'_>) -> Vec<String>
     names.value.general_names.iter().filter_map(name).collect()
 }
 
-fn parsed<'a>(
+fn parse_all<'a>(
     certificates: &'a [CertificateDer<'_>],
 ) -> Result<Vec<X509Certificate<'a>>, x509_parser::error::X509Error> {
     certificates.iter().map(|certificate| Ok(X509Certificate::from_der(certificate)?.1)).collect()

@@ -5,8 +5,8 @@
 //! - Only these other named columns are ignored. A row with more cells than the header is an error.
 //! - The first line determines the delimiter: comma, semicolon or tab. If it is ambiguous, the user must specify it.
 //!   Guessing was rejected, because part of a value could end up in a key.
-//! - A file that is not declared as CSV must look like CSV (see [`Evidence`]), because many other formats also have one
-//!   comma per line.
+//! - A file that is not declared as CSV must look like CSV (see [`FormatEvidence`]), because many other formats
+//!   also have one comma per line.
 
 use crate::transfer::quotes::QuoteChecker;
 use crate::transfer::{ETCD, Entry, ReadError};
@@ -15,24 +15,24 @@ use std::io::{BufRead, Cursor, Read};
 
 /// The evidence that a file is CSV if its first line is neither a header nor `sep=`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Evidence {
+pub(crate) enum FormatEvidence {
     /// The user has declared the format.
     Declared,
     /// There is no evidence.
     None,
     /// Every key is a single word, and no unquoted cell starts with a space. Configuration files, source code and prose
     /// do not look like this.
-    Words,
+    SingleWordKeys,
 }
 
-impl Evidence {
+impl FormatEvidence {
     /// Returns whether this row is consistent with the evidence.
     fn accepts_key(self, key: &str) -> bool {
         let is_word_char = |c: char| c.is_alphanumeric() || "-_./\"".contains(c);
         match self {
-            Evidence::Declared => true,
-            Evidence::None => false,
-            Evidence::Words => key.chars().all(is_word_char),
+            FormatEvidence::Declared => true,
+            FormatEvidence::None => false,
+            FormatEvidence::SingleWordKeys => key.chars().all(is_word_char),
         }
     }
 }
@@ -59,9 +59,9 @@ enum ColumnError {
         "expected 2 columns, a key and a value, but found {found}; quote values that contain {}",
         delimiter_name(*delimiter)
     )]
-    MoreThanTwo { found: usize, delimiter: u8 },
+    MoreThanTwoColumns { found: usize, delimiter: u8 },
     #[error("expected 2 columns, a key and a value, but found {found}")]
-    FewerThanTwo { found: usize },
+    FewerThanTwoColumns { found: usize },
     #[error("expected JSON, or a key and a value separated by a comma, a semicolon or a tab. {ETCD}")]
     NoDelimiter,
     #[error("the delimiter between key and value is ambiguous. Specify it with --delimiter")]
@@ -71,7 +71,7 @@ enum ColumnError {
 pub(crate) fn read<E>(
     mut input: impl BufRead,
     delimiter: Option<u8>,
-    evidence: Evidence,
+    evidence: FormatEvidence,
     mut on_entry: impl FnMut(Entry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
     let invalid = |line: u64, reason: &str| ReadError::Invalid(format!("line {line}: {reason}"));
@@ -91,31 +91,32 @@ pub(crate) fn read<E>(
         None => find_delimiter(&first).map_err(|error| invalid(before + 1, &error.to_string()))?,
     };
     let names = row(&first, delimiter);
-    let titles = parse_header(&names);
-    let is_certain = titles.is_some() || delimiter_line.is_some();
+    let header_columns = parse_header(&names);
+    let is_certain = header_columns.is_some() || delimiter_line.is_some();
     // With `key, value`, the space is part of the delimiter.
-    let spaced = titles.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
+    let has_leading_spaces =
+        header_columns.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
     let mut text = QuoteChecker::new(Cursor::new(first).chain(input), delimiter, before + 1);
-    if titles.is_none() {
-        text.reject_leading_spaces(if is_certain || evidence == Evidence::Declared {
+    if header_columns.is_none() {
+        text.reject_leading_spaces(if is_certain || evidence == FormatEvidence::Declared {
             LEADING_SPACE_MESSAGE
         } else {
             MAYBE_NOT_CSV_MESSAGE
         });
     }
     let mut rows = builder(delimiter).from_reader(text);
-    for row in rows.byte_records().skip(usize::from(titles.is_some())) {
+    for row in rows.byte_records().skip(usize::from(header_columns.is_some())) {
         let row = row.map_err(|error| ReadError::Invalid(error.to_string()))?;
         let line = before + row.position().map_or(0, csv::Position::line);
         // Spreadsheet exports can contain empty rows.
         if used_columns(&row) == 0 {
             continue;
         }
-        let (key, value) = key_value_columns(&row, titles, used_columns(&names), delimiter)
+        let (key, value) = key_value_columns(&row, header_columns, used_columns(&names), delimiter)
             .map_err(|error| invalid(line, &error.to_string()))?;
         let text = |column: usize| {
             let cell = &row[column];
-            let space = if spaced && column > 0 { &b" "[..] } else { b"" };
+            let space = if has_leading_spaces && column > 0 { &b" "[..] } else { b"" };
             String::from_utf8(cell.strip_prefix(space).unwrap_or(cell).to_vec())
         };
         let (Ok(key), Ok(value)) = (text(key), text(value)) else {
@@ -134,19 +135,19 @@ pub(crate) fn read<E>(
 /// of columns in the header.
 fn key_value_columns(
     row: &ByteRecord,
-    titles: Option<(usize, usize)>,
+    header_columns: Option<(usize, usize)>,
     expected: usize,
     delimiter: u8,
 ) -> Result<(usize, usize), ColumnError> {
     let found = used_columns(row);
-    match titles {
+    match header_columns {
         Some(_) if found > expected => Err(ColumnError::MoreThanHeader { expected, found, delimiter }),
         Some((key, value)) if row.len() <= key.max(value) => {
             Err(ColumnError::FewerThanHeader { expected, found: row.len() })
         }
         Some(columns) => Ok(columns),
-        None if found > 2 => Err(ColumnError::MoreThanTwo { found, delimiter }),
-        None if row.len() < 2 => Err(ColumnError::FewerThanTwo { found }),
+        None if found > 2 => Err(ColumnError::MoreThanTwoColumns { found, delimiter }),
+        None if row.len() < 2 => Err(ColumnError::FewerThanTwoColumns { found }),
         None => Ok((0, 1)),
     }
 }

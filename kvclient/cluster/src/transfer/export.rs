@@ -15,14 +15,14 @@ use serde::Serialize;
 pub struct Export {
     has_entries: bool,
     /// Whether the section for binary and empty values has started.
-    others: bool,
+    in_binary_section: bool,
 }
 
 impl Export {
     /// Starts an export. `index` is the applied index when the first keys were read.
     pub fn begin(index: u64, out: &mut Vec<u8>) -> Export {
         out.extend_from_slice(format!("{{\"index\":{index},\"keys\":{{").as_bytes());
-        Export { has_entries: false, others: false }
+        Export { has_entries: false, in_binary_section: false }
     }
 
     /// Adds a key.
@@ -36,8 +36,8 @@ impl Export {
 
     /// Adds a pair whose key is not text, or whose value is binary or empty. No text pairs may be added afterwards.
     pub fn add_other(&mut self, key: &[u8], value: &[u8], revision: i64, out: &mut Vec<u8>) {
-        out.extend_from_slice(if self.others { b",\n" } else { b"\n},\"kvs\":[\n" });
-        self.others = true;
+        out.extend_from_slice(if self.in_binary_section { b",\n" } else { b"\n},\"kvs\":[\n" });
+        self.in_binary_section = true;
         let key = STANDARD.encode(key);
         let value = STANDARD.encode(value);
         let entry = format!(r#"{{"key":"{key}","value":"{value}","mod_revision":{revision}}}"#);
@@ -46,7 +46,7 @@ impl Export {
 
     /// Completes the export.
     pub fn end(self, out: &mut Vec<u8>) {
-        out.extend_from_slice(if self.others { b"\n]}\n" } else { b"\n}}\n" });
+        out.extend_from_slice(if self.in_binary_section { b"\n]}\n" } else { b"\n}}\n" });
     }
 }
 

@@ -4,7 +4,7 @@
 //! Consul and etcd encode values as base64. Their exports are recognized by field names that only they use; other
 //! values that look like base64 are not decoded.
 //!
-//! An object that maps keys to values is called [`Flat`]. It must be the only object in the file, because multiple
+//! An object that maps keys to values is called flat. It must be the only object in the file, because multiple
 //! objects are probably records in some other format. The order of its fields does not matter.
 //!
 //! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept in memory.
@@ -18,9 +18,9 @@ use serde_json::Value;
 use std::fmt;
 use std::io::Read;
 
-const SHAPES: &str = r#"an object of key/value pairs ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
+const EXPECTED_SHAPES: &str = r#"an object of key/value pairs ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
 
-const AMBIGUOUS: &str = r#"the object is ambiguous: it resembles one entry, but has other fields than "key" and "value". Remove or correct those, or write {"keys":{…}} to import every field as a key"#;
+const AMBIGUOUS_OBJECT_MESSAGE: &str = r#"the object is ambiguous: it resembles one entry, but has other fields than "key" and "value". Remove or correct those, or write {"keys":{…}} to import every field as a key"#;
 
 /// Maximum number of bytes of a flat object to buffer until it is certain that no other object follows. Records in
 /// other formats are smaller than this.
@@ -33,9 +33,9 @@ enum ImportError {
     Entry(#[from] EntryError),
     #[error(transparent)]
     NotText(#[from] NotText),
-    #[error("expected {SHAPES}")]
+    #[error("expected {EXPECTED_SHAPES}")]
     Shape,
-    #[error("unexpected field {0:?}; expected {SHAPES}")]
+    #[error("unexpected field {0:?}; expected {EXPECTED_SHAPES}")]
     UnexpectedField(String),
     #[error("{0} is not valid base64, as expected in an export from Consul or etcd")]
     Base64(String),
@@ -69,7 +69,8 @@ pub(crate) fn read<E>(
             ImportError::Stopped
         })
     };
-    let read = read_all(input, &mut EntryReceiver { on_entry: &mut on_entry, flat: Flat::Possible });
+    let read =
+        read_all(input, &mut EntryReceiver { on_entry: &mut on_entry, flat: FlatObjectState::Possible });
     match (stopped, read) {
         (Some(error), _) => Err(ReadError::Stopped(error)),
         (None, Err(error)) => Err(ReadError::Invalid(error.to_string())),
@@ -81,14 +82,14 @@ fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Re
     let mut json = serde_json::Deserializer::from_reader(input);
     // More data follows.
     while json.end().is_err() {
-        if let Flat::Is { .. } = entries.flat {
+        if let FlatObjectState::Likely { .. } = entries.flat {
             let records =
                 "the file contains multiple objects, so it may consist of records in an unsupported format";
-            return Err(de::Error::custom(format!("{records}; expected {SHAPES}")));
+            return Err(de::Error::custom(format!("{records}; expected {EXPECTED_SHAPES}")));
         }
         ItemSeed { entries, is_top_level: true }.deserialize(&mut json)?;
-        if let Flat::Possible = entries.flat {
-            entries.flat = Flat::Impossible;
+        if let FlatObjectState::Possible = entries.flat {
+            entries.flat = FlatObjectState::Impossible;
         }
     }
     entries.flush().map_err(de::Error::custom)
@@ -98,17 +99,17 @@ fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Re
 struct EntryReceiver<'a> {
     /// Receives an entry, and whether its value was present.
     on_entry: &'a mut dyn FnMut(AnyEntry, bool) -> Result<(), ImportError>,
-    flat: Flat,
+    flat: FlatObjectState,
 }
 
 /// Whether the file is a flat object that maps keys to values.
-enum Flat {
+enum FlatObjectState {
     /// Nothing has been read yet.
     Possible,
     Impossible,
     /// It is a flat object so far. The first `MAX_BUFFERED_BYTES` are buffered, because a second object would change
     /// the interpretation.
-    Is {
+    Likely {
         buffered: Vec<AnyEntry>,
         bytes: usize,
     },
@@ -129,8 +130,8 @@ impl EntryReceiver<'_> {
         }
         let length = key.len() + value.len();
         let entry = AnyEntry::Text(Entry { key, value });
-        let Flat::Is { buffered, bytes } = &mut self.flat else {
-            self.flat = Flat::Is { buffered: vec![entry], bytes: length };
+        let FlatObjectState::Likely { buffered, bytes } = &mut self.flat else {
+            self.flat = FlatObjectState::Likely { buffered: vec![entry], bytes: length };
             return Ok(());
         };
         buffered.push(entry);
@@ -140,7 +141,7 @@ impl EntryReceiver<'_> {
 
     /// Flushes the buffered entries.
     fn flush(&mut self) -> Result<(), ImportError> {
-        let Flat::Is { buffered, .. } = &mut self.flat else { return Ok(()) };
+        let FlatObjectState::Likely { buffered, .. } = &mut self.flat else { return Ok(()) };
         std::mem::take(buffered).into_iter().try_for_each(|entry| self.add(entry, true))
     }
 }
@@ -165,21 +166,21 @@ struct Fields {
     key: Option<String>,
     value: Option<Option<String>>,
     /// Whether the object is an export with `keys`.
-    exported: bool,
+    is_export: bool,
     from: Producer,
     /// Whether key and value are base64, as `kv list --json` and the HTTP API encode binary data.
     is_encoded: (bool, bool),
     /// A field specific to Consul or etcd.
-    foreign: Option<String>,
+    foreign_field: Option<String>,
     /// All fields and their values, which may turn out to be user keys. `None` once a non-text value is seen.
-    texts: Option<Vec<(String, String)>>,
+    text_fields: Option<Vec<(String, String)>>,
 }
 
 impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(SHAPES)
+        f.write_str(EXPECTED_SHAPES)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
@@ -188,18 +189,18 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let may_be_keys = self.is_top_level && matches!(self.entries.flat, Flat::Possible);
-        let mut fields = Fields { texts: may_be_keys.then(Vec::new), ..Fields::default() };
+        let may_be_keys = self.is_top_level && matches!(self.entries.flat, FlatObjectState::Possible);
+        let mut fields = Fields { text_fields: may_be_keys.then(Vec::new), ..Fields::default() };
         while let Some(name) = map.next_key::<String>()? {
             let text = match name.as_str() {
                 "keys" => {
                     let text = map.next_value_seed(KeysSeed { entries: self.entries })?;
-                    fields.exported |= text.is_none();
+                    fields.is_export |= text.is_none();
                     text
                 }
                 "kvs" => {
                     map.next_value_seed(ItemSeed { entries: self.entries, is_top_level: false })?;
-                    (fields.exported, fields.from) = (true, Producer::Etcd);
+                    (fields.is_export, fields.from) = (true, Producer::Etcd);
                     None
                 }
                 "key" | "keyBase64" => {
@@ -215,11 +216,11 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     fields.value.clone().flatten()
                 }
                 "Key" => {
-                    (fields.key, fields.foreign) = (map.next_value()?, Some(name.clone()));
+                    (fields.key, fields.foreign_field) = (map.next_value()?, Some(name.clone()));
                     fields.key.clone()
                 }
                 "Value" => {
-                    (fields.value, fields.foreign) = (Some(map.next_value()?), Some(name.clone()));
+                    (fields.value, fields.foreign_field) = (Some(map.next_value()?), Some(name.clone()));
                     fields.value.clone().flatten()
                 }
                 "index" => text(map.next_value()?),
@@ -233,20 +234,20 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                 }
                 "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace" | "partition"
                 | "version" | "lease" | "header" | "count" | "more" => {
-                    fields.foreign = Some(name.clone());
+                    fields.foreign_field = Some(name.clone());
                     text(map.next_value()?)
                 }
-                _ => match fields.texts {
+                _ => match fields.text_fields {
                     Some(before) => return self.entries.read_flat(before, name, map),
                     None => return Err(de::Error::custom(ImportError::UnexpectedField(name))),
                 },
             };
-            fields.texts = fields.texts.take().zip(text).map(|(mut texts, text)| {
+            fields.text_fields = fields.text_fields.take().zip(text).map(|(mut texts, text)| {
                 texts.push((name, text));
                 texts
             });
         }
-        match fields.texts.take() {
+        match fields.text_fields.take() {
             // A single field may be an incomplete entry.
             Some(texts) if fields.key.is_none() && fields.value.is_none() && !texts.is_empty() => {
                 let mut texts = texts.into_iter();
@@ -262,10 +263,10 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
 impl Fields {
     /// Emits the object if it is an entry.
     fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), ImportError> {
-        let Fields { key, value, exported, from, foreign, is_encoded, .. } = self;
-        match (key, value, exported, from) {
-            (_, _, _, Producer::Other) if foreign.is_some() => {
-                Err(ImportError::UnexpectedField(foreign.unwrap_or_default()))
+        let Fields { key, value, is_export, from, foreign_field, is_encoded, .. } = self;
+        match (key, value, is_export, from) {
+            (_, _, _, Producer::Other) if foreign_field.is_some() => {
+                Err(ImportError::UnexpectedField(foreign_field.unwrap_or_default()))
             }
             (None, None, true, _) => Ok(()),
             (Some(key), Some(Some(value)), false, Producer::Other) if is_encoded == (false, false) => {
@@ -317,8 +318,10 @@ impl EntryReceiver<'_> {
             next = map.next_key()?;
         }
         match &self.flat {
-            Flat::Is { buffered, bytes } if *bytes <= MAX_BUFFERED_BYTES && resembles_entry(buffered) => {
-                Err(de::Error::custom(AMBIGUOUS))
+            FlatObjectState::Likely { buffered, bytes }
+                if *bytes <= MAX_BUFFERED_BYTES && resembles_entry(buffered) =>
+            {
+                Err(de::Error::custom(AMBIGUOUS_OBJECT_MESSAGE))
             }
             _ => Ok(()),
         }

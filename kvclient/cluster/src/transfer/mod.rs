@@ -24,7 +24,7 @@ pub use batch::{Batch, BinaryBatch, send, send_all};
 pub use export::Export;
 pub use skipped_keys::SkippedKeys;
 
-use crate::transfer::csv::Evidence;
+use crate::transfer::csv::FormatEvidence;
 use crate::transfer::keys_only::KeysOnlyGuard;
 use labrpc::schema::text::Text;
 use std::io::{BufRead, Read};
@@ -192,12 +192,12 @@ fn read_entries<E>(
     }
     let (delimiter, evidence) = match format {
         Some(Format::Json) => return json::read(text, allow_binary, on_entry),
-        Some(Format::Csv { delimiter }) => (delimiter, Evidence::Declared),
+        Some(Format::Csv { delimiter }) => (delimiter, FormatEvidence::Declared),
         _ if starts_with_json(&mut text).map_err(invalid)? => {
             return json::read(text, allow_binary, on_entry);
         }
-        Some(Format::JsonOrCsvWithHeader) => (None, Evidence::None),
-        None => (None, Evidence::Words),
+        Some(Format::JsonOrCsvWithHeader) => (None, FormatEvidence::None),
+        None => (None, FormatEvidence::SingleWordKeys),
     };
     let mut keys = KeysOnlyGuard::new(allow_binary);
     csv::read(text, delimiter, evidence, |entry| {

@@ -27,10 +27,10 @@ enum QuoteState {
 pub(crate) struct QuoteChecker<R> {
     input: R,
     delimiter: u8,
-    at: QuoteState,
+    state: QuoteState,
     line: u64,
     /// The line on which the last quoted cell started.
-    opened: u64,
+    start_line: u64,
     /// The length of that cell so far.
     length: usize,
     error: Option<QuoteError>,
@@ -44,9 +44,9 @@ enum QuoteError {
     Unterminated(u64),
     #[error(
         "line {line}: unexpected text after the closing quote{}. Quote the whole cell, and double each quote in it",
-        if opened == line { String::new() } else { format!(" of the cell that starts on line {opened}") }
+        if start_line == line { String::new() } else { format!(" of the cell that starts on line {start_line}") }
     )]
-    TrailingText { line: u64, opened: u64 },
+    TrailingText { line: u64, start_line: u64 },
     #[error("line {0}: unexpected space before a quote. Remove it")]
     SpaceBeforeQuote(u64),
     #[error("line {line}: {reason}")]
@@ -59,9 +59,9 @@ impl<R: BufRead> QuoteChecker<R> {
         QuoteChecker {
             input,
             delimiter,
-            at: QuoteState::Start,
+            state: QuoteState::Start,
             line,
-            opened: line,
+            start_line: line,
             length: 0,
             error: None,
             spaces: None,
@@ -76,10 +76,10 @@ impl<R: BufRead> QuoteChecker<R> {
     /// Processes one character.
     fn step(&mut self, byte: u8) -> Result<(), QuoteError> {
         let ends = byte == self.delimiter || matches!(byte, b'\n' | b'\r');
-        self.at = match (self.at, byte) {
+        self.state = match (self.state, byte) {
             (QuoteState::Quoted, b'"') => QuoteState::End,
             (QuoteState::Quoted, _) if self.length > MAX_QUOTED_BYTES => {
-                return Err(QuoteError::Unterminated(self.opened));
+                return Err(QuoteError::Unterminated(self.start_line));
             }
             (QuoteState::Quoted, _) => {
                 self.length += 1;
@@ -88,13 +88,13 @@ impl<R: BufRead> QuoteChecker<R> {
             (QuoteState::End, b'"') => QuoteState::Quoted,
             (_, _) if ends => QuoteState::Start,
             (QuoteState::End, _) => {
-                return Err(QuoteError::TrailingText { line: self.line, opened: self.opened });
+                return Err(QuoteError::TrailingText { line: self.line, start_line: self.start_line });
             }
             (QuoteState::Space, b'"') => {
                 return Err(QuoteError::SpaceBeforeQuote(self.line));
             }
             (QuoteState::Start, b'"') => {
-                (self.opened, self.length) = (self.line, 0);
+                (self.start_line, self.length) = (self.line, 0);
                 QuoteState::Quoted
             }
             (QuoteState::Start | QuoteState::Space, b' ') => QuoteState::Space,
@@ -115,8 +115,8 @@ impl<R: BufRead> Read for QuoteChecker<R> {
             return Err(io::Error::other(error));
         }
         let count = self.input.read(buffer)?;
-        if count == 0 && !buffer.is_empty() && matches!(self.at, QuoteState::Quoted) {
-            return Err(io::Error::other(QuoteError::Unterminated(self.opened)));
+        if count == 0 && !buffer.is_empty() && matches!(self.state, QuoteState::Quoted) {
+            return Err(io::Error::other(QuoteError::Unterminated(self.start_line)));
         }
         for (offset, byte) in buffer[..count].iter().enumerate() {
             if let Err(error) = self.step(*byte) {

@@ -10,9 +10,9 @@ use tempfile::TempDir;
 use tokio::io::duplex;
 use tokio::time::timeout;
 
-fn folder_with(server: &str, authority_from: Option<&Path>) -> TempDir {
+fn create_tls_folder(server: &str, authority_folder: Option<&Path>) -> TempDir {
     let folder = tempfile::tempdir().expect("a directory");
-    for (from, name) in authority_from.iter().flat_map(|from| [(from, "ca.pem"), (from, "ca-key.pem")]) {
+    for (from, name) in authority_folder.iter().flat_map(|from| [(from, "ca.pem"), (from, "ca-key.pem")]) {
         fs::copy(from.join(name), folder.path().join(name)).expect("the file exists");
     }
     make(folder.path(), &[holder(server, true), holder("kv", false)], current_year())
@@ -55,10 +55,10 @@ fn certificates_are_renewed_every_year_and_for_new_names() {
 fn a_certificate_that_is_not_valid_now_is_replaced() {
     let year = current_year();
     let server = [holder("s1", true)];
-    let foreign = folder_with("s1", None);
-    let copy = |path: &Path, name| fs::copy(foreign.path().join(name), path.join(name)).map(drop);
-    type Damage<'a> = &'a dyn Fn(&Path) -> std::io::Result<()>;
-    let damages: [(&str, Damage<'_>); 6] = [
+    let foreign_folder = create_tls_folder("s1", None);
+    let copy = |path: &Path, name| fs::copy(foreign_folder.path().join(name), path.join(name)).map(drop);
+    type Corruption<'a> = &'a dyn Fn(&Path) -> std::io::Result<()>;
+    let corruptions: [(&str, Corruption<'_>); 6] = [
         ("expired", &|path| renew(path, &server, year - 20).map(drop)),
         ("from the future", &|path| {
             renew_authority(path, year + 30).and(renew(path, &server, year + 30)).map(drop)
@@ -68,9 +68,9 @@ fn a_certificate_that_is_not_valid_now_is_replaced() {
         ("empty", &|path| fs::write(path.join("s1.pem"), "")),
         ("without a usable key", &|path| fs::write(path.join("s1-key.pem"), [0; 200])),
     ];
-    for (name, damage) in damages {
-        let folder = folder_with("s1", None);
-        damage(folder.path()).expect(name);
+    for (name, corrupt) in corruptions {
+        let folder = create_tls_folder("s1", None);
+        corrupt(folder.path()).expect(name);
         keep_current(folder.path(), &server, year).expect(name);
         let authority = Authority::open(&folder.path().join("ca.pem"), &folder.path().join("ca-key.pem"));
         assert!(load_tls(folder.path(), "s1").is_valid() && authority.expect(name).is_valid(), "{name}");
@@ -79,29 +79,33 @@ fn a_certificate_that_is_not_valid_now_is_replaced() {
 
 #[tokio::test]
 async fn servers_that_are_one_step_apart_accept_each_other() {
-    let ahead = folder_with("s1", None);
-    let behind = folder_with("s2", Some(ahead.path()));
-    let client_folder = folder_with("s9", Some(ahead.path()));
+    let rotated_folder = create_tls_folder("s1", None);
+    let lagging_folder = create_tls_folder("s2", Some(rotated_folder.path()));
+    let client_folder = create_tls_folder("s9", Some(rotated_folder.path()));
     let new = Authority::generate(current_year()).expect("there are random numbers");
     for step in [Step::TrustsBoth, Step::Switched, Step::Finished] {
-        advance(&ahead, "s1", &new, step);
+        advance(&rotated_folder, "s1", &new, step);
         // Neither a repeated step nor the yearly renewal skips ahead.
-        advance(&ahead, "s1", &new, step);
-        keep_current(ahead.path(), &[holder("s1", true)], current_year() + 1).expect("the files are usable");
-        let s1 = load_tls(ahead.path(), "s1");
-        let s2 = load_tls(behind.path(), "s2");
+        advance(&rotated_folder, "s1", &new, step);
+        keep_current(rotated_folder.path(), &[holder("s1", true)], current_year() + 1)
+            .expect("the files are usable");
+        let s1 = load_tls(rotated_folder.path(), "s1");
+        let s2 = load_tls(lagging_folder.path(), "s2");
         assert_eq!(handshake(&s1, &s2, ANY_SERVER).await, Some(true), "{step:?}");
         assert_eq!(handshake(&s2, &s1, ANY_SERVER).await, Some(false), "{step:?}");
-        assert!(handshake(&load_tls(ahead.path(), "kv"), &s1, ANY_SERVER).await.is_some(), "{step:?}");
+        assert!(
+            handshake(&load_tls(rotated_folder.path(), "kv"), &s1, ANY_SERVER).await.is_some(),
+            "{step:?}"
+        );
         let unchanged_client = handshake(&load_tls(client_folder.path(), "kv"), &s1, ANY_SERVER).await;
         assert_eq!(unchanged_client.is_some(), step == Step::TrustsBoth, "{step:?}");
-        advance(&behind, "s2", &new, step);
+        advance(&lagging_folder, "s2", &new, step);
     }
 }
 
 #[tokio::test]
 async fn only_connections_of_the_old_ca_end() {
-    let folder = folder_with("s1", None);
+    let folder = create_tls_folder("s1", None);
     let new = Authority::generate(current_year()).expect("a new CA");
     let old_client = load_tls(folder.path(), "kv");
     let accept = async |client: kv_cluster::Tls, server: &kv_cluster::Tls| {

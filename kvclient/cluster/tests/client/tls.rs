@@ -126,18 +126,18 @@ async fn invalid_certificates_never_replace_valid_ones() {
     };
     let files = [("s1.pem", "s1.pem"), ("s1-key.pem", "s1-key.pem")];
     // Issued by the same CA in the given year, valid for ten years.
-    let for_year = |year| {
+    let issue_for_year = |year| {
         move |folder: &Path| {
-            let newer = tempfile::tempdir().expect("a temporary directory");
-            copy(folder, newer.path(), &[("ca.pem", "ca.pem"), ("ca-key.pem", "ca-key.pem")]);
-            make(newer.path(), &[holder("s1", true)], year).expect("the certificates are created");
-            copy(newer.path(), folder, &files);
+            let new_folder = tempfile::tempdir().expect("a temporary directory");
+            copy(folder, new_folder.path(), &[("ca.pem", "ca.pem"), ("ca-key.pem", "ca-key.pem")]);
+            make(new_folder.path(), &[holder("s1", true)], year).expect("the certificates are created");
+            copy(new_folder.path(), folder, &files);
         }
     };
-    let for_other_server =
+    let install_other_certificate =
         |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem"), ("s2-key.pem", "s1-key.pem")]);
-    let without_key = |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem")]);
-    let foreign = |folder: &Path| {
+    let install_without_key = |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem")]);
+    let install_foreign_certificate = |folder: &Path| {
         let other_folder = tempfile::tempdir().expect("a temporary directory");
         make(other_folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
         copy(other_folder.path(), folder, &files);
@@ -145,12 +145,12 @@ async fn invalid_certificates_never_replace_valid_ones() {
     let cut =
         |folder: &Path| std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced");
     let used = tokio::join!(
-        reloads_after(for_year(2025)),
-        reloads_after(for_year(2000)),
-        reloads_after(for_year(2100)),
-        reloads_after(for_other_server),
-        reloads_after(without_key),
-        reloads_after(foreign),
+        reloads_after(issue_for_year(2025)),
+        reloads_after(issue_for_year(2000)),
+        reloads_after(issue_for_year(2100)),
+        reloads_after(install_other_certificate),
+        reloads_after(install_without_key),
+        reloads_after(install_foreign_certificate),
         reloads_after(cut)
     );
     assert_eq!(used, (true, false, false, false, false, false, false));
@@ -223,25 +223,25 @@ async fn response_arrives_while_the_request_is_still_being_sent() {
 #[test]
 fn certificate_expiry_is_reported() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let newer = tempfile::tempdir().expect("a temporary directory");
+    let new_folder = tempfile::tempdir().expect("a temporary directory");
     // Certificates issued in 2020 are valid until 2030, which is 60 years (15 of them leap years) after 1970. There are
     // two more leap years before 2040.
-    let new_year = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
-    let in_2030 = new_year(60 * 365 + 15);
-    let in_2040 = new_year(70 * 365 + 17);
+    let days_after_epoch = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
+    let start_of_2030 = days_after_epoch(60 * 365 + 15);
+    let start_of_2040 = days_after_epoch(70 * 365 + 17);
     make(folder.path(), &[holder("s1", true)], 2020).expect("the certificates are created");
     make(folder.path(), &[holder("s2", true)], 2030).expect("the certificates are created");
     let expiry = |certificate, authority| Expiry { certificate, authority };
-    assert_eq!(load_tls(folder.path(), "s1").expiry(), expiry(in_2030, in_2030));
-    assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(in_2040, in_2030));
+    assert_eq!(load_tls(folder.path(), "s1").expiry(), expiry(start_of_2030, start_of_2030));
+    assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(start_of_2040, start_of_2030));
     // During CA rotation, only the CA that issued the certificate counts.
-    make(newer.path(), &[holder("s3", true)], 2030).expect("the certificates are created");
+    make(new_folder.path(), &[holder("s3", true)], 2030).expect("the certificates are created");
     let authority = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
-    let both_authorities = authority(newer.path()) + &authority(folder.path());
+    let both_authorities = authority(new_folder.path()) + &authority(folder.path());
     std::fs::write(folder.path().join("ca.pem"), &both_authorities).expect("the file is replaced");
-    std::fs::write(newer.path().join("ca.pem"), both_authorities).expect("the file is replaced");
-    assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(in_2040, in_2030));
-    assert_eq!(load_tls(newer.path(), "s3").expiry(), expiry(in_2040, in_2040));
+    std::fs::write(new_folder.path().join("ca.pem"), both_authorities).expect("the file is replaced");
+    assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(start_of_2040, start_of_2030));
+    assert_eq!(load_tls(new_folder.path(), "s3").expiry(), expiry(start_of_2040, start_of_2040));
 }
 
 #[test]

@@ -35,9 +35,9 @@ pub(crate) fn restoring_a_backup_restores_the_complete_store(cluster: &mut Clust
     let first = cluster.revision();
     cluster.ok(&["put", "--lease", lease.trim(), "who", "you"]);
     // Large enough that the backup spans multiple parts.
-    let large = "x".repeat(900_000);
+    let large_value = "x".repeat(900_000);
     for key in ["a", "b", "c", "d"] {
-        assert_eq!(cluster.kv(&["put", key, "-"], &large), (0, String::new(), String::new()));
+        assert_eq!(cluster.kv(&["put", key, "-"], &large_value), (0, String::new(), String::new()));
     }
     let file = cluster.folder().join("store.backup");
     let path = file.to_str().expect("text");
@@ -63,7 +63,7 @@ pub(crate) fn restoring_a_backup_restores_the_complete_store(cluster: &mut Clust
     assert!(restore(&settings, contents()).is_err(), "restored into a directory with data");
     restored.start_node(1);
     let kv = |arguments: &[&str]| run(cluster.folder(), &[arguments, &["--servers", &address]].concat(), "");
-    assert_eq!(kv(&["get", "--raw", "d"]), (0, large, String::new()));
+    assert_eq!(kv(&["get", "--raw", "d"]), (0, large_value, String::new()));
     assert_eq!(kv(&["get", "later"]).0, 1);
     // New revisions are higher than any that a client of the old cluster has seen.
     let (_, stdout, _) = kv(&["txn", "{}"]);

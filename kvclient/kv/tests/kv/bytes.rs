@@ -36,8 +36,8 @@ pub(crate) fn keys_and_values_can_be_arbitrary_bytes(cluster: &mut Cluster) {
     assert_eq!(kv(cluster, &[b"get", b"--raw", b"b/text"], b""), b"\xe4");
     assert_eq!(kv(cluster, &[b"get", b"b/empty"], b""), b"\n");
     assert!(cluster.ok(&["get", "b/text", "--json"]).starts_with(r#"{"key":"b/text","valueBase64":"5A==","#));
-    let listed = cluster.ok(&["list", "b/"]);
-    assert!(listed.starts_with("b/empty\t\nb/text\t\\xe4\nb/\\xff\\xfe\t\\u{0}"), "{listed}");
+    let listing = cluster.ok(&["list", "b/"]);
+    assert!(listing.starts_with("b/empty\t\nb/text\t\\xe4\nb/\\xff\\xfe\t\\u{0}"), "{listing}");
     assert!(cluster.ok(&["list", "--json"]).contains(r#"{"keyBase64":"Yi///g==","valueBase64":"AAEC"#));
 
     // An empty value is not a missing key.
@@ -60,20 +60,23 @@ pub(crate) fn keys_and_values_can_be_arbitrary_bytes(cluster: &mut Cluster) {
 }
 
 pub(crate) fn large_values_are_listed_watched_exported_and_imported(cluster: &mut Cluster) {
-    let large = "x".repeat(1_500_000);
+    let large_value = "x".repeat(1_500_000);
     let first = cluster.revision() + 1;
     // Together, these values exceed the message size limit.
     for n in 0..12 {
-        assert_eq!(cluster.kv(&["put", &format!("k{n:02}"), "-"], &large), (0, String::new(), String::new()));
+        assert_eq!(
+            cluster.kv(&["put", &format!("k{n:02}"), "-"], &large_value),
+            (0, String::new(), String::new())
+        );
     }
     cluster.ok(&["append", "k00", "y"]);
-    let line = format!("k11\t{large}");
-    let listed = cluster.ok(&["list"]);
-    assert!(listed.lines().count() == 12 && listed.lines().last() == Some(&line));
+    let line = format!("k11\t{large_value}");
+    let listing = cluster.ok(&["list"]);
+    assert!(listing.lines().count() == 12 && listing.lines().last() == Some(&line));
     cluster.ok(&["export", "all.json"]);
     cluster.ok(&["delete", "", "--prefix"]);
     assert_eq!(cluster.kv(&["import", "all.json"], "").2, "imported 12 keys from all.json\n");
-    assert_eq!(cluster.ok(&["get", "--raw", "k00"]), large + "y");
+    assert_eq!(cluster.ok(&["get", "--raw", "k00"]), large_value + "y");
 
     let mut watcher = cluster.start_kv(&["watch", "", "--prefix", "--rev", &first.to_string()]);
     let mut received = vec![0; 20_000_000];
@@ -106,8 +109,8 @@ pub(crate) fn special_files_are_written_to_and_never_replaced(cluster: &mut Clus
 }
 
 pub(crate) fn backup_fails_if_the_reader_exits_early(cluster: &mut Cluster) {
-    let large = "x".repeat(1_000_000);
-    assert_eq!(cluster.kv(&["put", "k", "-"], &large).0, 0);
+    let large_value = "x".repeat(1_000_000);
+    assert_eq!(cluster.kv(&["put", "k", "-"], &large_value).0, 0);
     for command in ["backup", "export"] {
         let mut kv = cluster.start_kv(&[command, "-"]);
         drop(kv.stdout.take());

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) type Output = (i32, String, String);
 
 /// Starts three servers, and lists them for `kv` as `kvserver dev` does.
-pub(crate) fn start_three(configure: fn(&mut Settings)) -> Cluster {
+pub(crate) fn start_three_servers(configure: fn(&mut Settings)) -> Cluster {
     let cluster = Cluster::start_with(3, move |settings| {
         // A sync on a busy machine can exceed the default, which would depose a leader or abandon a transfer.
         settings.election_timeout = Duration::from_secs(1);

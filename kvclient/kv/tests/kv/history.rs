@@ -6,12 +6,16 @@ use std::time::Duration;
 
 pub(crate) fn a_deletion_is_undone_by_importing_the_revision_before_it(cluster: &mut Cluster) {
     let start = cluster.revision();
-    let [second, last, future] = [2, 5, 998].map(|writes| (start + writes).to_string());
+    let [second, last, future_revision] = [2, 5, 998].map(|writes| (start + writes).to_string());
     // Together they need more than one page.
-    let large = "x".repeat(700_000);
-    for (key, value) in
-        [("app/a", &*large), ("app/b", &large), ("app/c", &large), ("app/empty", ""), ("other", "1")]
-    {
+    let large_value = "x".repeat(700_000);
+    for (key, value) in [
+        ("app/a", &*large_value),
+        ("app/b", &large_value),
+        ("app/c", &large_value),
+        ("app/empty", ""),
+        ("other", "1"),
+    ] {
         assert_eq!(cluster.kv(&["put", key, "-"], value).0, 0);
     }
     let before = cluster.ok(&["get", "--prefix", "app/"]);
@@ -25,9 +29,11 @@ pub(crate) fn a_deletion_is_undone_by_importing_the_revision_before_it(cluster: 
     assert_eq!(cluster.kv(&["import", "-"], &export).0, 0);
     assert_eq!(cluster.ok(&["list"]), before);
     cluster.ok(&["compact"]);
-    for (revision, code, expected_error) in
-        [(&*last, 1, "compacted"), (&future, 1, "in the future"), ("0", 2, "the first revision is 1")]
-    {
+    for (revision, code, expected_error) in [
+        (&*last, 1, "compacted"),
+        (&future_revision, 1, "in the future"),
+        ("0", 2, "the first revision is 1"),
+    ] {
         let (exit, out, error) = cluster.kv(&["export", "--revision", revision], "");
         assert!(exit == code && out.is_empty() && error.contains(expected_error), "{revision}: {error}");
     }

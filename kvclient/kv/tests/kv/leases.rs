@@ -22,15 +22,15 @@ pub(crate) fn keys_are_deleted_when_their_lease_expires(cluster: &mut Cluster) {
 pub(crate) fn a_lease_is_kept_alive_until_it_is_revoked(cluster: &mut Cluster) {
     let grant = |seconds| cluster.ok(&["lease", "grant", seconds]).trim().to_owned();
     let long_lease = grant("60");
-    let short = grant("3");
+    let short_lease = grant("3");
     std::thread::scope(|scope| {
-        let keep_alive = scope.spawn(|| cluster.kv(&["lease", "keep-alive", &short], ""));
+        let keep_alive = scope.spawn(|| cluster.kv(&["lease", "keep-alive", &short_lease], ""));
         assert_eq!(cluster.ok(&["lease", "list"]).lines().count(), 2);
-        cluster.ok(&["put", "a", "1", "--lease", &short]);
+        cluster.ok(&["put", "a", "1", "--lease", &short_lease]);
         let longer_lease = grant("5");
         wait_until("a longer lease has expired", || !cluster.ok(&["lease", "list"]).contains(&longer_lease));
         assert_eq!(cluster.ok(&["get", "a"]), "1\n");
-        cluster.ok(&["lease", "revoke", &short]);
+        cluster.ok(&["lease", "revoke", &short_lease]);
         let (code, stdout, _) = keep_alive.join().expect("the process exits");
         assert!(code == 1 && stdout.starts_with("3 s\n3 s\n"), "{stdout}");
     });

@@ -22,18 +22,18 @@ fn start_lossy_proxy(server: &str, text: &'static str, lost: &StalledConnections
     thread::spawn(move || {
         for caller in socket.incoming().flatten() {
             let Ok(server) = TcpStream::connect(&server) else { continue };
-            let mute = Arc::<AtomicBool>::default();
+            let drop_responses = Arc::<AtomicBool>::default();
             let lost = lost.clone();
             let from = clone(&server);
             let to = clone(&caller);
-            let muted = mute.clone();
-            thread::spawn(move || relay(from, to, |_| !muted.load(Ordering::SeqCst)));
+            let is_dropping = drop_responses.clone();
+            thread::spawn(move || relay(from, to, |_| !is_dropping.load(Ordering::SeqCst)));
             let ends = [clone(&caller), clone(&server)];
             let lose = move |bytes: &[u8]| {
                 if bytes.windows(text.len()).any(|part| part == text.as_bytes())
                     && let Some(lost) = &mut *lost.lock().expect("no thread has panicked")
                 {
-                    mute.store(true, Ordering::SeqCst);
+                    drop_responses.store(true, Ordering::SeqCst);
                     lost.extend(ends.iter().map(clone));
                 }
                 true
@@ -67,25 +67,28 @@ pub(crate) fn retried_import_does_not_undo_newer_writes(cluster: &mut Cluster) {
     let servers = servers.join(",");
     thread::scope(|scope| {
         let options = ["import", "-", "--timeout", "60s", "--servers", &servers];
-        let importing = scope.spawn({
+        let import_thread = scope.spawn({
             let cluster = &*cluster;
             move || cluster.kv(&options, "greeting,imported\n")
         });
         while cluster.kv(&["get", "greeting"], "").1 != "imported\n" {
-            assert!(!importing.is_finished(), "the import finished without writing");
+            assert!(!import_thread.is_finished(), "the import finished without writing");
         }
         cluster.ok(&["put", "greeting", "newer"]);
         let broken =
             lost.lock().expect("no thread has panicked").take().expect("the connections are taken only once");
-        assert!(!broken.is_empty() && !importing.is_finished(), "no response was dropped");
+        assert!(!broken.is_empty() && !import_thread.is_finished(), "no response was dropped");
         broken.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
-        assert_eq!(importing.join().expect("the process exits").2, "imported 1 key from standard input\n");
+        assert_eq!(
+            import_thread.join().expect("the process exits").2,
+            "imported 1 key from standard input\n"
+        );
     });
     assert_eq!(cluster.ok(&["get", "greeting"]), "newer\n");
 }
 
 /// Waits until the first server is ready, and returns its address.
-fn first_ready(cluster: &Cluster) -> &str {
+fn wait_for_first_server(cluster: &Cluster) -> &str {
     let first = cluster.members.values().next().expect("there are three members");
     cluster.ok(&["put", "k", "a", "--servers", first]);
     wait_until("the first server is ready", || cluster.status(1).ready);
@@ -93,7 +96,7 @@ fn first_ready(cluster: &Cluster) -> &str {
 }
 
 pub(crate) fn a_write_needs_one_response_after_the_handshake(cluster: &mut Cluster) {
-    let first = first_ready(cluster);
+    let first = wait_for_first_server(cluster);
     for write in [&["put", "k", "b"][..], &["append", "k", "c"], &["cas", "k", "bc", "d"], &["delete", "k"]] {
         let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = socket.local_addr().expect("the socket is bound").to_string();
@@ -113,7 +116,7 @@ pub(crate) fn a_write_needs_one_response_after_the_handshake(cluster: &mut Clust
 }
 
 pub(crate) fn a_single_write_is_retried_on_another_member_and_applied_once(cluster: &mut Cluster) {
-    let first = first_ready(cluster);
+    let first = wait_for_first_server(cluster);
     for (write, written) in
         [(&["append", "k", "+once"][..], "a+once\n"), (&["cas", "k", "newer", "+once"], "+once\n")]
     {

@@ -19,12 +19,12 @@ mod unresponsive;
 mod usage;
 mod users;
 
-use command::{Kv, start_three};
+use command::{Kv, start_three_servers};
 use kv_testing::Cluster;
 use std::fs;
 
 /// Runs checks one after the other. Each finds three ready servers without keys or leases, and `below` empty.
-fn share(mut cluster: Cluster, checks: &[fn(&mut Cluster)]) {
+fn run_on_shared_cluster(mut cluster: Cluster, checks: &[fn(&mut Cluster)]) {
     checks[0](&mut cluster);
     for check in &checks[1..] {
         for server in 1..=3 {
@@ -48,8 +48,8 @@ fn share(mut cluster: Cluster, checks: &[fn(&mut Cluster)]) {
 
 #[test]
 fn reads_and_writes() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             keys::consecutive_writes_use_one_session,
             keys::keys_are_written_read_and_listed,
@@ -67,8 +67,8 @@ fn reads_and_writes() {
 
 #[test]
 fn exports_and_imports() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             import::files_are_exported_and_imported_completely,
             import::invalid_files_are_not_partially_imported,
@@ -89,8 +89,8 @@ fn exports_and_imports() {
 
 #[test]
 fn locks_and_elections() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             lock::locks_are_mutually_exclusive,
             lock::losing_a_lock_or_leadership_ends_the_command,
@@ -103,8 +103,8 @@ fn locks_and_elections() {
 #[cfg(target_os = "linux")]
 #[test]
 fn commands_under_locks() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             lock::no_process_of_a_command_outlives_its_lock,
             lock::commands_ignoring_sigterm_end_before_the_lease_expires,
@@ -117,8 +117,8 @@ fn commands_under_locks() {
 
 #[test]
 fn status_and_membership() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             status::leadership_is_transferred_on_request_and_before_shutdown,
             status::status_shows_failed_servers_and_remaining_tolerance,
@@ -130,8 +130,8 @@ fn status_and_membership() {
 
 #[test]
 fn restarts() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             #[cfg(unix)]
             restart::servers_are_restarted_one_at_a_time,
@@ -147,8 +147,8 @@ fn restarts() {
 
 #[test]
 fn users_and_roles() {
-    share(
-        start_three(|_| {}),
+    run_on_shared_cluster(
+        start_three_servers(|_| {}),
         &[
             users::clients_with_a_password_continue_when_authentication_is_enabled,
             users::every_name_that_is_accepted_can_log_in,
@@ -159,8 +159,8 @@ fn users_and_roles() {
 
 #[test]
 fn backups() {
-    share(
-        start_three(|settings| settings.trace = Some(settings.data.join("trace"))),
+    run_on_shared_cluster(
+        start_three_servers(|settings| settings.trace = Some(settings.data.join("trace"))),
         &[
             #[cfg(unix)]
             backup::only_their_owner_can_read_files_with_values,

@@ -1,6 +1,6 @@
 //! `kv cluster rotate-ca`.
 
-use crate::command::{Kv, start_three};
+use crate::command::{Kv, start_three_servers};
 use kv_cluster::Files;
 use kv_cluster::certificates::{Holder, current_year, make};
 use kv_node::Settings;
@@ -40,7 +40,7 @@ fn assert_output(cluster: &Cluster, line: &str, code: i32, text: &str) {
 
 #[test]
 fn a_rotation_waits_for_no_server_that_is_down_and_locks_none_out() {
-    let mut cluster = start_three(with_authority_key);
+    let mut cluster = start_three_servers(with_authority_key);
     assert_output(&cluster, "--tls old put a 1", 0, "");
     assert_output(&cluster, "--tls old cluster token", 0, "kvjoin");
     assert_output(&cluster, "--tls s1 cluster rotate-ca --finish", 2, "Run `kv cluster rotate-ca` first");

@@ -15,9 +15,11 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 pub(crate) fn unresponsive_servers_do_not_block_requests(servers: &mut Cluster) {
     servers.ok(&["put", "k", "v"]);
     servers.stop(1);
-    let hung = [servers.members[&Server(1)].as_str(), "127.0.0.1:0"];
-    let hung = hung.map(|address| wait_for("the address is free", || TcpListener::bind(address).ok()));
-    let addresses = hung.iter().map(|socket| socket.local_addr().expect("the socket is bound").to_string());
+    let hung_listeners = [servers.members[&Server(1)].as_str(), "127.0.0.1:0"];
+    let hung_listeners =
+        hung_listeners.map(|address| wait_for("the address is free", || TcpListener::bind(address).ok()));
+    let addresses =
+        hung_listeners.iter().map(|socket| socket.local_addr().expect("the socket is bound").to_string());
     let addresses: Vec<_> = addresses.chain(servers.members.values().skip(1).cloned()).collect();
 
     block_on(async {

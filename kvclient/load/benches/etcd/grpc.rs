@@ -35,7 +35,7 @@ pub(crate) enum RequestStyle {
 pub(crate) struct Etcd {
     /// The addresses of the servers: `host:port`.
     pub(crate) servers: Vec<String>,
-    pub(crate) form: RequestStyle,
+    pub(crate) style: RequestStyle,
     /// Number of clients that share a connection.
     pub(crate) share: usize,
     /// Timeout for a request.
@@ -52,9 +52,9 @@ struct LazyConnection {
 
 /// A client of [`Etcd`]. After an error, it fails over to the next server.
 pub(crate) struct EtcdClient {
-    lines: Rc<Vec<LazyConnection>>,
-    at: usize,
-    form: RequestStyle,
+    connections: Rc<Vec<LazyConnection>>,
+    server_index: usize,
+    style: RequestStyle,
     timeout: Duration,
     token: Option<HeaderValue>,
 }
@@ -63,7 +63,7 @@ impl Store for Etcd {
     type Client = EtcdClient;
 
     async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<EtcdClient>> {
-        let lines = || {
+        let connections = || {
             let line = |server: &String| LazyConnection { server: server.clone(), sender: Mutex::default() };
             Rc::new(self.servers.iter().map(line).collect::<Vec<_>>())
         };
@@ -72,11 +72,12 @@ impl Store for Etcd {
             // Every connection to a server is shared by the same number of clients.
             let shared =
                 connected.last().filter(|_| !connected.len().is_multiple_of(self.share * self.servers.len()));
-            let lines = shared.map_or_else(lines, |client| client.lines.clone());
+            let connections = shared.map_or_else(connections, |client| client.connections.clone());
             let at = number % self.servers.len();
-            let form = self.form;
+            let style = self.style;
             let timeout = self.timeout;
-            let client = EtcdClient { lines, at, form, timeout, token: self.token.clone() };
+            let client =
+                EtcdClient { connections, server_index: at, style, timeout, token: self.token.clone() };
             client.sender().await.map_err(|error| anyhow::anyhow!("cannot connect to a server: {error}"))?;
             connected.push(client);
         }
@@ -90,7 +91,7 @@ type CallResult = Result<Vec<u8>, OperationError>;
 impl EtcdClient {
     /// Returns the connection to the current server.
     pub(crate) async fn sender(&self) -> io::Result<Sender> {
-        let line = &self.lines[self.at % self.lines.len()];
+        let line = &self.connections[self.server_index % self.connections.len()];
         let mut open = line.sender.lock().await;
         if let Some(sender) = &*open {
             return Ok(sender.clone());
@@ -115,7 +116,7 @@ impl EtcdClient {
         let sender = match self.sender().await {
             Ok(sender) => sender,
             Err(error) => {
-                self.at += 1;
+                self.server_index += 1;
                 return Err(OperationError::refused(format!("cannot connect: {}", error.kind())));
             }
         };
@@ -123,8 +124,8 @@ impl EtcdClient {
         let answer = timeout(limit, exchange(sender, self.request(method), message)).await;
         let answer = answer.unwrap_or_else(|_| Err(OperationError::unknown("request timed out")));
         if answer.is_err() {
-            *self.lines[self.at % self.lines.len()].sender.lock().await = None;
-            self.at += 1;
+            *self.connections[self.server_index % self.connections.len()].sender.lock().await = None;
+            self.server_index += 1;
         }
         answer
     }
@@ -211,7 +212,7 @@ impl Client for EtcdClient {
             KvCall::Put { key, value } => {
                 let key = key.as_bytes();
                 let value = value.as_bytes();
-                let (method, message) = match self.form {
+                let (method, message) = match self.style {
                     RequestStyle::Transaction => ("etcdserverpb.KV/Txn", transaction(key, value)),
                     RequestStyle::Single | RequestStyle::Folder => {
                         ("etcdserverpb.KV/Put", message(&[(1, key), (2, value)]))
@@ -222,7 +223,7 @@ impl Client for EtcdClient {
             }
             // Linearizable by default.
             KvCall::Get { key } => {
-                let message = match (self.form, key.rsplit_once('/')) {
+                let message = match (self.style, key.rsplit_once('/')) {
                     // The character after `/` is `0`.
                     (RequestStyle::Folder, Some((folder, _))) => {
                         message(&[(1, format!("{folder}/").as_bytes()), (2, format!("{folder}0").as_bytes())])

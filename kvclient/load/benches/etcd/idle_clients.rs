@@ -28,9 +28,9 @@ const CLIENTS_PER_CONNECTION: usize = 50;
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct IdleClientCost {
     /// The maximum time from the start of a put until the last watcher has received the event, in milliseconds.
-    pub(crate) heard_ms: f64,
+    pub(crate) delivery_ms: f64,
     /// CPU time of all servers per second while the services renew their leases and the watchers wait.
-    pub(crate) processors: Option<f64>,
+    pub(crate) cpu_usage: Option<f64>,
     /// The highest memory usage of any server during this period.
     pub(crate) megabytes: Option<(f64, f64)>,
 }
@@ -113,7 +113,7 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
     sleep(3 * RENEWAL_INTERVAL).await;
     let time = start.elapsed().as_secs_f64();
     let after = raftlab.servers().cpu_seconds();
-    let mut heard_ms = 0.0_f64;
+    let mut delivery_ms = 0.0_f64;
     for _ in 0..ROUNDS {
         let start = Instant::now();
         let expected = received.get() + WATCHERS;
@@ -121,7 +121,7 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
         while received.get() < expected {
             notify.notified().await;
         }
-        heard_ms = heard_ms.max(start.elapsed().as_secs_f64() * 1e3);
+        delivery_ms = delivery_ms.max(start.elapsed().as_secs_f64() * 1e3);
     }
     let count_services = Read { only_count: true, ..Read::of(Keys::with_prefix(b"services/crowd/")) };
     let request = async |node: &kv_cluster::NodeClient| {
@@ -135,6 +135,6 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
     if let Some(result) = services.try_join_next() {
         result??;
     }
-    let processors = after.zip(before).map(|(after, before)| (after - before) / time);
-    Ok(IdleClientCost { heard_ms, processors, megabytes: raftlab.servers().memory_mb() })
+    let cpu_usage = after.zip(before).map(|(after, before)| (after - before) / time);
+    Ok(IdleClientCost { delivery_ms, cpu_usage, megabytes: raftlab.servers().memory_mb() })
 }

@@ -116,7 +116,7 @@ struct Results {
     speeds: BTreeMap<BenchCase, Vec<Speed>>,
     failovers: Vec<Failover>,
     /// Measured only for this project's servers.
-    replaced: Vec<ReplacementLatency>,
+    replacements: Vec<ReplacementLatency>,
     large_store: Option<LargeStoreCost>,
     /// Measured only for this project's servers.
     idle_clients: Option<IdleClientCost>,
@@ -151,7 +151,7 @@ fn compare(options: &Options) -> anyhow::Result<()> {
         eprintln!("round {round} of {rounds}");
         measure::<RaftlabCluster>(&raftlab_program, options, &mut raftlab)?;
         if options.measures_failures() {
-            raftlab.replaced.push(with_temp_dir(options, |folder| {
+            raftlab.replacements.push(with_temp_dir(options, |folder| {
                 measure_replacement(
                     &mut RaftlabCluster::start(&raftlab_program, folder)?,
                     &raftlab_program,

@@ -16,7 +16,7 @@ use tracecheck::linear::{self, Budget, Verdict};
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failover {
     /// The longest time without a successful operation, in milliseconds.
-    pub(crate) silence_ms: f64,
+    pub(crate) outage_ms: f64,
     /// The number of operations that were rejected or have an unknown outcome.
     pub(crate) failed: u64,
     /// Whether the history is linearizable, which means that no acknowledged write was lost.
@@ -54,8 +54,8 @@ pub(crate) fn failover<S: Side>(side: &mut S, folder: &Path) -> anyhow::Result<F
         Verdict::Violation(violation) => format!("NOT LINEARIZABLE: {}", violation.sentence),
         Verdict::Unknown(reason) => format!("inconclusive: {reason}"),
     };
-    let Report { longest_silence_ms: silence_ms, failed, operations, .. } = report;
-    Ok(Failover { silence_ms, failed, history, operations })
+    let Report { longest_silence_ms: outage_ms, failed, operations, .. } = report;
+    Ok(Failover { outage_ms, failed, history, operations })
 }
 
 /// How replacing a server affects clients.

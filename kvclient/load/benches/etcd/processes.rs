@@ -14,7 +14,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The servers of one cluster.
 pub(crate) struct Servers {
     /// The program and arguments of each server.
-    starts: Vec<(PathBuf, Vec<String>)>,
+    commands: Vec<(PathBuf, Vec<String>)>,
     running: Vec<Process>,
     /// The directory for their output.
     folder: PathBuf,
@@ -22,25 +22,25 @@ pub(crate) struct Servers {
 
 impl Servers {
     /// Starts one server for each given command line.
-    pub(crate) fn start(starts: Vec<(PathBuf, Vec<String>)>, folder: &Path) -> io::Result<Servers> {
-        let mut servers = Servers { starts, running: Vec::new(), folder: folder.to_owned() };
+    pub(crate) fn start(commands: Vec<(PathBuf, Vec<String>)>, folder: &Path) -> io::Result<Servers> {
+        let mut servers = Servers { commands, running: Vec::new(), folder: folder.to_owned() };
         servers.start_all()?;
         Ok(servers)
     }
 
     /// Starts all servers with their existing data.
     pub(crate) fn start_all(&mut self) -> io::Result<()> {
-        (0..self.starts.len()).try_for_each(|at| self.start_one(at))
+        (0..self.commands.len()).try_for_each(|at| self.start_one(at))
     }
 
     /// Starts an additional server with the given command line.
     pub(crate) fn add(&mut self, start: (PathBuf, Vec<String>)) -> io::Result<()> {
-        self.starts.push(start);
-        self.start_one(self.starts.len() - 1)
+        self.commands.push(start);
+        self.start_one(self.commands.len() - 1)
     }
 
     fn start_one(&mut self, at: usize) -> io::Result<()> {
-        let (program, arguments) = &self.starts[at];
+        let (program, arguments) = &self.commands[at];
         let log = File::options().create(true).append(true).open(self.log(at + 1))?;
         let started = Process::start(command(program).args(arguments), log);
         self.running.push(started.map_err(|error| {

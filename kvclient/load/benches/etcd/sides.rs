@@ -97,7 +97,7 @@ fn allocate_addresses(count: usize) -> anyhow::Result<Vec<String>> {
 fn etcd(servers: &[String]) -> Etcd {
     Etcd {
         servers: servers.to_vec(),
-        form: RequestStyle::Single,
+        style: RequestStyle::Single,
         share: CLIENTS_PER_CONNECTION,
         timeout: TIMEOUT,
         token: None,
@@ -108,7 +108,7 @@ fn arguments(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-fn started(servers: io::Result<Servers>) -> anyhow::Result<Servers> {
+fn with_startup_context(servers: io::Result<Servers>) -> anyhow::Result<Servers> {
     servers.context("cannot start the servers")
 }
 
@@ -168,8 +168,8 @@ impl RaftlabCluster {
         let end = Instant::now() + STARTUP_TIMEOUT;
         while Instant::now() < end {
             let result = labrpc::real::run(async {
-                let newcomer = Cluster::new(vec![at.clone()], Options::default());
-                newcomer.ask(async |node| node.status(context()).await).await
+                let new_member = Cluster::new(vec![at.clone()], Options::default());
+                new_member.ask(async |node| node.status(context()).await).await
             });
             // The server may not be listening yet.
             if let Ok(status) = result? {
@@ -216,7 +216,7 @@ impl Side for RaftlabCluster {
             let options = ["--config", &file, "--id", &id, "--etcd-listen", etcd];
             (program.to_owned(), [arguments(&RUN), arguments(&options)].concat())
         };
-        let servers = started(Servers::start((1..=SERVER_COUNT).map(start).collect(), folder))?;
+        let servers = with_startup_context(Servers::start((1..=SERVER_COUNT).map(start).collect(), folder))?;
         let mut raftlab = RaftlabCluster { servers, peers, http, etcd, token: None };
         first_write(&mut raftlab)?;
         Ok(raftlab)
@@ -344,7 +344,7 @@ impl Side for EtcdCluster {
             ];
             (program.to_owned(), arguments(options.as_flattened()))
         };
-        let servers = started(Servers::start((0..SERVER_COUNT).map(start).collect(), folder))?;
+        let servers = with_startup_context(Servers::start((0..SERVER_COUNT).map(start).collect(), folder))?;
         let mut etcd = EtcdCluster { servers, clients };
         first_write(&mut etcd)?;
         Ok(etcd)

@@ -9,12 +9,12 @@ use std::fmt::Write;
 /// Returns the system load: the average number of runnable processes over 1, 5 and 15 minutes.
 pub(crate) fn machine_load() -> String {
     let load_average = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let means: Vec<&str> = load_average.split_whitespace().take(3).collect();
+    let averages: Vec<&str> = load_average.split_whitespace().take(3).collect();
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
-    if means.is_empty() {
+    if averages.is_empty() {
         return "unknown".to_owned();
     }
-    format!("{} on {processors} processors", means.join(" "))
+    format!("{} on {processors} processors", averages.join(" "))
 }
 
 /// Returns the median over all rounds.
@@ -90,27 +90,27 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
     writeln!(text, "\n{name}")?;
     if let Some(idle_clients) = &results.idle_clients {
         let used =
-            idle_clients.processors.map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
+            idle_clients.cpu_usage.map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
         writeln!(
             text,
             "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU across all \
                  servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
             memory(idle_clients.megabytes),
-            idle_clients.heard_ms
+            idle_clients.delivery_ms
         )?;
     }
     if results.failovers.is_empty() {
         return Ok(());
     }
-    let silence = median(&results.failovers, |failover| failover.silence_ms);
+    let outage_ms = median(&results.failovers, |failover| failover.outage_ms);
     let verdicts: Vec<&str> = results.failovers.iter().map(|failover| &*failover.history).collect();
     writeln!(
         text,
-        "  leader killed: {silence:.0} ms until the next successful operation; {}",
+        "  leader killed: {outage_ms:.0} ms until the next successful operation; {}",
         verdicts.join(", ")
     )?;
-    if !results.replaced.is_empty() {
-        let longest = |field: fn(&ReplacementLatency) -> f64| median(&results.replaced, field);
+    if !results.replacements.is_empty() {
+        let longest = |field: fn(&ReplacementLatency) -> f64| median(&results.replacements, field);
         writeln!(
             text,
             "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
@@ -174,7 +174,7 @@ pub(crate) fn json(raftlab: &Results, etcd: Option<&Results>) -> String {
         json!({
             "speeds": speeds.collect::<Vec<_>>(),
             "leader_killed": results.failovers,
-            "replaced": results.replaced,
+            "replaced": results.replacements,
             "many_keys": results.large_store,
             "crowd": results.idle_clients,
         })

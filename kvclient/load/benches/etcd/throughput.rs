@@ -21,10 +21,10 @@ pub(crate) fn etcd_speed(
     cell: BenchCase,
     time: Duration,
 ) -> anyhow::Result<Speed> {
-    let form = match cell.task {
+    let style = match cell.task {
         Task::Watch => {
-            let measured = labrpc::real::run(watchers(store, servers, cell.clients, time));
-            return measured?;
+            let measurement = labrpc::real::run(watchers(store, servers, cell.clients, time));
+            return measurement?;
         }
         Task::Transaction => RequestStyle::Transaction,
         Task::Range => {
@@ -33,7 +33,7 @@ pub(crate) fn etcd_speed(
         }
         Task::Put | Task::Get => RequestStyle::Single,
     };
-    speed(&Etcd { form, ..store }, servers, cell, time)
+    speed(&Etcd { style, ..store }, servers, cell, time)
 }
 
 pub(crate) fn speed(

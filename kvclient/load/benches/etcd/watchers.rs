@@ -101,8 +101,8 @@ pub(crate) async fn watchers(
     }
     let per_second = (latencies.len() * watchers) as f64 / start.elapsed().as_secs_f64();
     let used = servers.cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
-    let servers_us = used.map(|used| used * 1e6 / (latencies.len() * watchers) as f64);
+    let server_cpu_us = used.map(|used| used * 1e6 / (latencies.len() * watchers) as f64);
     latencies.sort_by(f64::total_cmp);
     let at = |share: usize| latencies[(latencies.len() - 1) * share / 100];
-    Ok(Speed { per_second, p50_ms: at(50), p99_ms: at(99), failed: 0, servers_us })
+    Ok(Speed { per_second, p50_ms: at(50), p99_ms: at(99), failed: 0, servers_us: server_cpu_us })
 }

@@ -16,7 +16,7 @@ fn main() -> std::process::ExitCode {
     for kind in <chaos::Kind as clap::ValueEnum>::value_variants().iter().copied() {
         tests.push((
             format!("runs::survives_{kind}").replace('-', "_"),
-            Box::new(move || runs::survives(kind)),
+            Box::new(move || runs::assert_survives(kind)),
         ));
     }
     testkit::run(tests)

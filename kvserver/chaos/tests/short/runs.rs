@@ -58,8 +58,8 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
         Finding::Failed { message, proof } => Some(format!("{message}\n{proof}")),
     };
     let mut problems: Vec<String> = report.findings.iter().filter_map(problem).collect();
-    let omitted = faults.iter().filter(|kind| !report.faults.iter().any(|fault| fault.kind == **kind));
-    problems.extend(omitted.map(|kind| format!("the fault `{kind}` was not injected")));
+    let omitted_kinds = faults.iter().filter(|kind| !report.faults.iter().any(|fault| fault.kind == **kind));
+    problems.extend(omitted_kinds.map(|kind| format!("the fault `{kind}` was not injected")));
     if !report.timings.iter().any(|(_, _, succeeded)| *succeeded) {
         problems.push("no operation succeeded".to_owned());
     }
@@ -76,7 +76,7 @@ pub(crate) fn killed_cut_and_paused_servers_lose_nothing() {
 }
 
 /// Performs the shortest run that has this fault.
-pub(crate) fn survives(kind: Kind) {
+pub(crate) fn assert_survives(kind: Kind) {
     let mut times = (4..20).map(Duration::from_secs);
     let fits = |time: &Duration| {
         schedule(3, *time, SERVERS, &[kind])

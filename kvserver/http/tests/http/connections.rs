@@ -8,9 +8,9 @@ use std::time::Duration;
 use testkit::{TIMEOUT, wait_until};
 
 /// The client sends nothing.
-const SILENT: &str = "";
-const HALF_A_HEADER: &str = "GET /kv/k HTTP/1.1\r\nho";
-const HALF_A_BODY: &str = "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nhalf";
+const EMPTY_REQUEST: &str = "";
+const PARTIAL_HEADER: &str = "GET /kv/k HTTP/1.1\r\nho";
+const PARTIAL_BODY: &str = "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nhalf";
 const COMPLETE_REQUEST: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 fn store(connections: usize) -> Store {
@@ -61,7 +61,7 @@ fn connect_busy(store: &Store) -> TcpStream {
 #[test]
 fn health_checks_work_at_the_connection_limit() {
     for (limit, client_count) in [(1, 90), (100, 150), (100, 400)] {
-        for request in [SILENT, HALF_A_HEADER, HALF_A_BODY, COMPLETE_REQUEST] {
+        for request in [EMPTY_REQUEST, PARTIAL_HEADER, PARTIAL_BODY, COMPLETE_REQUEST] {
             let store = store(limit);
             let clients: Vec<_> = (0..client_count).map(|_| connect(&store, request)).collect();
             for path in ["/livez", "/readyz", "/metrics"] {
@@ -107,9 +107,9 @@ fn idle_connections_are_closed_first() {
     let first = idle();
     let second = idle();
     assert!(!is_closed(&first) && !is_closed(&second));
-    let third = idle();
+    let third_connection = idle();
     wait_until("the oldest idle connection is closed", || is_closed(&first));
-    assert!(!is_closed(&second) && !is_closed(&third));
+    assert!(!is_closed(&second) && !is_closed(&third_connection));
     busy.write_all(&[b'x'; 96]).expect("the server still reads");
     let mut response = [0; 12];
     busy.read_exact(&mut response).expect("the server responds");

@@ -150,14 +150,14 @@ fn keys_and_values_can_be_arbitrary_bytes() {
 #[test]
 fn values_above_one_megabyte_are_supported() {
     let store = Store::open();
-    let large = "x".repeat(1_400_000);
-    assert_eq!(store.form("PUT", "/kv/k", &large).status, 200);
+    let large_value = "x".repeat(1_400_000);
+    assert_eq!(store.form("PUT", "/kv/k", &large_value).status, 200);
     assert_eq!(store.form("PUT", "/kv/k", r#"{"append":"y"}"#).status, 200);
-    assert_eq!(store.get("/kv/k?raw").body, large.clone() + "y");
+    assert_eq!(store.get("/kv/k?raw").body, large_value.clone() + "y");
     let export = store.get("/export").body;
     let other = Store::open();
     assert_eq!(other.form("POST", "/import", &export).json()["imported"], 1);
-    assert_eq!(other.get("/kv/k?raw").body, large + "y");
+    assert_eq!(other.get("/kv/k?raw").body, large_value + "y");
 }
 
 #[test]
@@ -192,8 +192,8 @@ fn errors_are_json_with_a_message() {
         error(store.send("PATCH", "/kv/k", &[], ""), 405),
         "/kv/k does not support PATCH. GET / lists the supported methods"
     );
-    let large = "x".repeat(kv_cluster::protocol::MAX_REQUEST_BYTES);
-    assert!(error(store.form("PUT", "/kv/k", &large), 413).ends_with("Split the value"));
+    let large_value = "x".repeat(kv_cluster::protocol::MAX_REQUEST_BYTES);
+    assert!(error(store.form("PUT", "/kv/k", &large_value), 413).ends_with("Split the value"));
 }
 
 #[test]
@@ -204,14 +204,18 @@ fn requests_from_other_websites_are_rejected() {
     assert_eq!(status_with_header("host", "localhost:8080"), 200);
     assert_eq!(status_with_header("host", "[::1]:8080"), 200);
     assert_eq!(status_with_header("host", "s1.server.raftlab:8080"), 200);
-    let rebound = store.send("PUT", "/kv/k", &[("host", "rebound.example:8080")], "x");
-    assert!(rebound.status == 421 && rebound.body.contains("api.hosts"), "{}", rebound.body);
-    let with_origin = |origin: &str| {
+    let rebinding_response = store.send("PUT", "/kv/k", &[("host", "rebound.example:8080")], "x");
+    assert!(
+        rebinding_response.status == 421 && rebinding_response.body.contains("api.hosts"),
+        "{}",
+        rebinding_response.body
+    );
+    let status_with_origin = |origin: &str| {
         store.send("PUT", "/kv/k", &[("host", "localhost:8080"), ("origin", origin)], "x").status
     };
-    assert_eq!(with_origin("http://localhost:8080"), 200);
-    assert_eq!(with_origin("http://other.example"), 403);
-    assert_eq!(with_origin("null"), 403);
+    assert_eq!(status_with_origin("http://localhost:8080"), 200);
+    assert_eq!(status_with_origin("http://other.example"), 403);
+    assert_eq!(status_with_origin("null"), 403);
 }
 
 #[test]
@@ -246,8 +250,8 @@ fn server_listens_on_new_addresses_of_its_name() {
     testkit::wait_until("the server listens there", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     assert!(TcpStream::connect(("127.0.0.2", port)).is_ok(), "the first address is no longer served");
     server.stop();
-    let external = ListenAddress { address: "192.0.2.1:80".to_owned(), loopback_only: true };
-    assert_eq!(external.resolve().map_err(|error| error.kind()), Err(ErrorKind::PermissionDenied));
+    let external_address = ListenAddress { address: "192.0.2.1:80".to_owned(), loopback_only: true };
+    assert_eq!(external_address.resolve().map_err(|error| error.kind()), Err(ErrorKind::PermissionDenied));
 }
 
 #[test]
@@ -315,15 +319,15 @@ fn a_server_without_a_leader_is_alive_but_not_ready() {
 #[test]
 fn a_connection_serves_many_requests() {
     let store = Store::open();
-    assert_eq!(store.many_on_one_connection(100), 100);
+    assert_eq!(store.send_on_one_connection(100), 100);
     store.stop();
 }
 
 #[test]
 fn servers_join_leave_and_transfer_leadership() {
     let store = Store::open();
-    let newcomer = r#"{"node_id":"node4","address":"10.0.1.11:7000"}"#;
-    assert_eq!(store.form("POST", "/cluster/join", newcomer).json()["done"], true);
+    let join_body = r#"{"node_id":"node4","address":"10.0.1.11:7000"}"#;
+    assert_eq!(store.form("POST", "/cluster/join", join_body).json()["done"], true);
     let pending =
         store.form("POST", "/admin/nodes", r#"{"id":"5","address":"10.0.1.12:7000","instead_of":"s3"}"#);
     assert_eq!((pending.status, pending.json()["done"].as_bool()), (202, Some(false)));

@@ -4,14 +4,14 @@ use crate::store::{Store, first_lines};
 use serde_json::Value;
 
 /// Resolves a reference within the description.
-pub(crate) fn resolved<'a>(api: &'a Value, part: &'a Value) -> &'a Value {
+pub(crate) fn resolve<'a>(api: &'a Value, part: &'a Value) -> &'a Value {
     let Some(reference) = part["$ref"].as_str() else { return part };
     api.pointer(reference.trim_start_matches('#')).unwrap_or_else(|| panic!("{reference} does not exist"))
 }
 
 /// Panics if a value does not match a schema.
 fn check(api: &Value, schema: &Value, value: &Value, location: &str) {
-    let schema = resolved(api, schema);
+    let schema = resolve(api, schema);
     let actual_type = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
@@ -36,9 +36,10 @@ fn check(api: &Value, schema: &Value, value: &Value, location: &str) {
         match schema["properties"].get(name) {
             Some(schema) => check(api, schema, field, &format!("{location}.{name}")),
             None => {
-                let additional = &schema["additionalProperties"];
-                let is_open =
-                    additional.is_object() || *additional == true || schema.get("properties").is_none();
+                let additional_properties = &schema["additionalProperties"];
+                let is_open = additional_properties.is_object()
+                    || *additional_properties == true
+                    || schema.get("properties").is_none();
                 assert!(is_open, "{location}.{name} is not described");
             }
         }
@@ -58,7 +59,7 @@ fn openapi_examples_work() {
         {
             let mut url = path.replace("{lease}", &lease);
             for parameter in operation["parameters"].as_array().into_iter().flatten() {
-                let parameter = resolved(&api, parameter);
+                let parameter = resolve(&api, parameter);
                 let placeholder = format!("{{{}}}", parameter["name"].as_str().expect("a name"));
                 url = url.replace(&placeholder, parameter["example"].as_str().unwrap_or_default());
             }
@@ -94,7 +95,7 @@ fn openapi_examples_work() {
 fn every_route_is_described() {
     let api = Store::open().get("/openapi.json").json();
     // Legacy aliases for `/kv` and the `/cluster` routes, plus the overview page.
-    let undescribed = ["/kv/", "/admin/status", "/admin/nodes", "/"];
+    let undocumented_paths = ["/kv/", "/admin/status", "/admin/nodes", "/"];
     let mut count = 0;
     for route in include_str!("../../src/lib.rs").split(".route(\"").skip(1) {
         let (path, handlers) = route.split_once('"').expect("a path");
@@ -105,7 +106,7 @@ fn every_route_is_described() {
             .filter(|method| handlers.contains(&format!("{method}(")))
         {
             let is_described = api["paths"][&path].get(method).is_some();
-            assert!(is_described || undescribed.contains(&&*path), "{method} {path} is not described");
+            assert!(is_described || undocumented_paths.contains(&&*path), "{method} {path} is not described");
             count += usize::from(is_described);
         }
     }

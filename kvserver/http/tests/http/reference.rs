@@ -1,7 +1,7 @@
 //! Generates the manual's references for the HTTP API and the metrics, and checks that they are current.
 
 use crate::metrics::{sample_metrics, status};
-use crate::openapi::resolved;
+use crate::openapi::resolve;
 use raftlab_types::Server;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ fn text(value: &Value) -> &str {
 fn describe_operation(api: &Value, operation: &Value) -> String {
     let mut items = String::new();
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
-        let parameter = resolved(api, parameter);
+        let parameter = resolve(api, parameter);
         if parameter["in"] == "path" && parameter["description"].is_null() {
             continue;
         }
@@ -44,15 +44,15 @@ fn describe_operation(api: &Value, operation: &Value) -> String {
         items += format!("- `{name}` ({location}){values} {}", text(&parameter["description"])).trim_end();
         items += "\n";
     }
-    let body = &resolved(api, &operation["requestBody"])["content"]["application/json"];
+    let body = &resolve(api, &operation["requestBody"])["content"]["application/json"];
     if let Some(example) = body.get("example") {
-        let description = text(&resolved(api, &body["schema"])["description"]);
+        let description = text(&resolve(api, &body["schema"])["description"]);
         items += format!("- Body, for example `{example}`. {description}").trim_end();
         items += "\n";
     }
     let responses = operation["responses"].as_object().into_iter().flatten();
     for (code, response) in responses.filter(|(code, _)| *code != "default") {
-        items += &format!("- **{code}** {}\n", text(&resolved(api, response)["description"]));
+        items += &format!("- **{code}** {}\n", text(&resolve(api, response)["description"]));
     }
     format!("{}\n\n{items}", text(&operation["summary"]))
 }

@@ -220,7 +220,7 @@ impl Store {
     }
 
     /// Sends requests sequentially over one connection, and returns the number of responses.
-    pub(crate) fn many_on_one_connection(&self, count: usize) -> usize {
+    pub(crate) fn send_on_one_connection(&self, count: usize) -> usize {
         let mut stream = TcpStream::connect(self.server.address()).expect("the server is listening");
         // Each request is sent in two writes. Without this, the second would be delayed until the first is
         // acknowledged.

@@ -42,7 +42,7 @@ pub fn plan(observed: &Observed, desired: &Desired) -> Step {
         Situation::await_leader,
         Situation::clean_up,
         Situation::add_newcomer,
-        Situation::replace_lost,
+        Situation::replace_lost_member,
         Situation::resize,
         Situation::await_clean_up,
         Situation::roll_out,
@@ -54,7 +54,7 @@ impl Situation<'_> {
     /// Creates the volumes of the initial members, and replaces those that are outdated.
     fn create_volumes(&self) -> Option<Step> {
         let stage = Some(self.record.stage).filter(|stage| *stage != Stage::Founded)?;
-        let for_founder = |founder: Server| {
+        let step_for_founder = |founder: Server| {
             if stage == Stage::Volumes || !self.record.volumes.contains_key(&founder) {
                 return self.provide_volume(founder);
             }
@@ -62,7 +62,7 @@ impl Situation<'_> {
             self.volume(founder).filter(|volume| volume.outdated && !volume.terminating)?;
             self.stop(founder).or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
         };
-        let step = (1..=self.record.founders.0).map(Server).find_map(for_founder);
+        let step = (1..=self.record.founders.0).map(Server).find_map(step_for_founder);
         step.or_else(|| (stage == Stage::Volumes).then(|| self.write(|record| record.stage = Stage::Servers)))
     }
 
@@ -160,9 +160,10 @@ impl Situation<'_> {
             let survivors = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
             return Some(Step::Stop(Problem::MajorityLost(survivors)));
         }
-        if let Some(starting) = voters.iter().find(|voter| !lost.contains(voter) && !self.is_running(**voter))
+        if let Some(starting_voter) =
+            voters.iter().find(|voter| !lost.contains(voter) && !self.is_running(**voter))
         {
-            return Some(Step::Wait(WaitReason::Starting(*starting)));
+            return Some(Step::Wait(WaitReason::Starting(*starting_voter)));
         }
         Some(if self.record.stage == Stage::Servers && !lost.is_empty() {
             Step::Bootstrap(lost)
@@ -194,7 +195,7 @@ impl Situation<'_> {
         replaces.and_then(|replaced| self.hand_over(replaced)).or(Some(Step::Join(server, replaces)))
     }
 
-    fn replace_lost(&self) -> Option<Step> {
+    fn replace_lost_member(&self) -> Option<Step> {
         let lost = *self.lost_voters().first()?;
         if self.cluster.voters.len() > usize::from(self.desired.size) {
             return Some(self.remove(lost));

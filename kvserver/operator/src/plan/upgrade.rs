@@ -29,12 +29,12 @@ impl Situation<'_> {
     /// too few servers can run to elect a leader, or the server is about to join.
     pub(super) fn repair(&self) -> Option<Step> {
         let servers = || self.record.volumes.keys().copied().filter(|server| self.has_volume(*server));
-        let runnable =
+        let runnable_count =
             servers().filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server)).count();
         let size = Some(self.voters().len()).filter(|size| *size > 0).unwrap_or(self.record.volumes.len());
         // The first election needs all initial members.
-        let is_down =
-            self.cluster.leader.is_none() && (runnable * 2 <= size || self.record.stage == Stage::Servers);
+        let is_down = self.cluster.leader.is_none()
+            && (runnable_count * 2 <= size || self.record.stage == Stage::Servers);
         servers().filter(|server| is_down || self.is_newcomer(*server)).find_map(|server| {
             let old = self.template(server);
             let mut new = self.desired.template.clone();
@@ -48,16 +48,18 @@ impl Situation<'_> {
             };
             // If other servers already have the change, it must have worked for one of them.
             let mut changed_servers = servers().filter(has_change).peekable();
-            let may_work = changed_servers.peek().is_none()
+            let is_template_viable = changed_servers.peek().is_none()
                 || changed_servers.any(|other| self.is_running(other) && !self.needs_restart(other));
-            (new != *old && may_work).then(|| self.assign(server, new.clone()))
+            (new != *old && is_template_viable).then(|| self.assign(server, new.clone()))
         })
     }
 
     pub(super) fn roll_out(&self) -> Option<Step> {
         let voters = || self.cluster.voters.iter().copied().rev();
-        if let Some(stopping) = voters().find(|server| self.pod(*server).is_some_and(|pod| pod.terminating)) {
-            return Some(Step::Wait(WaitReason::Pod(stopping)));
+        if let Some(stopping_voter) =
+            voters().find(|server| self.pod(*server).is_some_and(|pod| pod.terminating))
+        {
+            return Some(Step::Wait(WaitReason::Pod(stopping_voter)));
         }
         let is_assigned = |server: Server| *self.template(server) == self.desired.template;
         if let Some(next) = voters().find(|server| is_assigned(*server) && self.needs_restart(*server)) {
@@ -68,8 +70,8 @@ impl Situation<'_> {
         let must_wait = |server: &Server| {
             if is_assigned(*server) { !self.is_ready(*server) } else { is_starting(*server) }
         };
-        if let Some(starting) = voters().find(must_wait) {
-            return Some(Step::Wait(WaitReason::Starting(starting)));
+        if let Some(starting_voter) = voters().find(must_wait) {
+            return Some(Step::Wait(WaitReason::Starting(starting_voter)));
         }
         // An interrupted turn is finished first. Unhealthy servers come next, and the leader last.
         let next = voters().filter(|server| !is_assigned(*server)).min_by_key(|server| {

@@ -29,12 +29,12 @@ fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
         let mut operators = operators.clone();
         operators[index] = match operator {
             Operator::Idle if operator_count == 1 => {
-                Operator::Observed(Box::new((world.visible(), world.observe())))
+                Operator::Observed(Box::new((world.observable_state(), world.observe())))
             }
             Operator::Idle => decide(&world, &world, world.observe()),
             Operator::Observed(observation) => decide(&observation.0, &world, observation.1.clone()),
             Operator::Decided(decision) => {
-                world.act(&decision.1, &decision.0);
+                world.apply_step(&decision.1, &decision.0);
                 Operator::Idle
             }
         };
@@ -60,10 +60,10 @@ fn explore(size: u8, operator_count: usize, disruptions: Disruptions) {
         (World::new(Spec::new(size, 0), disruptions, operator_count), [Operator::Idle, Operator::Idle]);
     let mut visited = HashSet::from([initial.clone()]);
     let mut frontier = vec![initial];
-    let mut settled: HashSet<World> = HashSet::new();
+    let mut settled_worlds: HashSet<World> = HashSet::new();
     while let Some(state) = frontier.pop() {
-        let path = state.0.settle(&|world| settled.contains(world));
-        settled.extend(path);
+        let path = state.0.settle(&|world| settled_worlds.contains(world));
+        settled_worlds.extend(path);
         for next in successors(&state, operator_count) {
             if visited.insert(next.clone()) {
                 frontier.push(next);
@@ -108,15 +108,15 @@ fn recreated_pods_keep_their_image_until_their_turn() {
 fn a_refused_object_blocks_nothing_else() {
     explore(3, 1, Disruptions { refusals: 1, evictions: 1, ..Disruptions::default() });
     explore(1, 1, Disruptions { refusals: 1, ..changes(&[Spec::new(2, 1)]) });
-    let oversized = Spec { is_oversized: true, ..Spec::new(3, 0) };
-    explore(3, 1, Disruptions { evictions: 1, ..changes(&[oversized, Spec::new(3, 0)]) });
+    let oversized_spec = Spec { is_oversized: true, ..Spec::new(3, 0) };
+    explore(3, 1, Disruptions { evictions: 1, ..changes(&[oversized_spec, Spec::new(3, 0)]) });
 }
 
 #[test]
 fn volumes_without_storage_are_replaced_when_the_class_changes() {
-    let without_class = Spec { lacks_class: true, ..Spec::new(2, 0) };
-    explore_all(1, &Disruptions { late_bindings: 1, ..changes(&[without_class, Spec::new(2, 0)]) });
-    explore(3, 1, changes(&[Spec { size: 3, ..without_class }, Spec::new(3, 0)]));
+    let spec_without_class = Spec { lacks_class: true, ..Spec::new(2, 0) };
+    explore_all(1, &Disruptions { late_bindings: 1, ..changes(&[spec_without_class, Spec::new(2, 0)]) });
+    explore(3, 1, changes(&[Spec { size: 3, ..spec_without_class }, Spec::new(3, 0)]));
 }
 
 #[test]

@@ -100,7 +100,7 @@ pub(crate) struct World {
     volumes: BTreeMap<Server, ModelVolume>,
     pods: BTreeMap<Server, ModelPod>,
     /// The number of volumes and pods created for each server.
-    created: BTreeMap<Server, (u8, u8)>,
+    created_counts: BTreeMap<Server, (u8, u8)>,
     /// The disk that the cluster has recorded for each server.
     known_disks: BTreeMap<Server, u8>,
     voters: BTreeSet<Server>,
@@ -110,9 +110,9 @@ pub(crate) struct World {
     /// empty volume while another, which had read a later spec, deleted it.
     may_lack_volumes: bool,
     /// The images with which a server has started.
-    started: BTreeSet<u8>,
+    started_images: BTreeSet<u8>,
     /// The images that have been checked, and those before which a backup was taken.
-    checked: BTreeSet<u8>,
+    checked_images: BTreeSet<u8>,
     backed_up: BTreeSet<u8>,
     /// The server that a user has selected for recovery after a majority was lost, and whether the new cluster has been
     /// created.
@@ -127,7 +127,7 @@ pub(crate) struct StepBasis {
     volume: Option<ModelVolume>,
     /// The pod affected by the step, and the number of pods and volumes created for its server.
     pod: Option<ModelPod>,
-    created: Option<(u8, u8)>,
+    created_counts: Option<(u8, u8)>,
 }
 
 impl World {
@@ -144,8 +144,8 @@ impl World {
                 if let Step::DeleteVolume(_) = step {
                     (basis.record, basis.volume) = (self.record.clone(), self.volumes.get(server).copied());
                 }
-                (basis.pod, basis.created) =
-                    (self.pods.get(server).copied(), self.created.get(server).copied());
+                (basis.pod, basis.created_counts) =
+                    (self.pods.get(server).copied(), self.created_counts.get(server).copied());
             }
             _ => {}
         }
@@ -153,7 +153,7 @@ impl World {
     }
 
     /// Returns the state without the parts that no operator can observe.
-    pub(crate) fn visible(&self) -> World {
+    pub(crate) fn observable_state(&self) -> World {
         World {
             disruptions: Disruptions::default(),
             known_disks: BTreeMap::new(),
@@ -161,7 +161,7 @@ impl World {
             learner: None,
             leader: None,
             refused_object: None,
-            started: BTreeSet::new(),
+            started_images: BTreeSet::new(),
             ..self.clone()
         }
     }
@@ -172,7 +172,7 @@ impl World {
 
     /// Returns whether the counters are still low enough that exploring further can lead to new states.
     pub(crate) fn is_within_bounds(&self) -> bool {
-        self.created.values().all(|(disks, pods)| *disks <= 2 && *pods <= 3)
+        self.created_counts.values().all(|(disks, pods)| *disks <= 2 && *pods <= 3)
     }
 
     /// Returns whether a server is running with the disk that the others have recorded for it.
@@ -221,7 +221,7 @@ impl World {
             cluster: None,
             refused: self.refused.clone(),
             image_check: match self.spec.image {
-                image if !self.checked.contains(&image) => Task::None,
+                image if !self.checked_images.contains(&image) => Task::None,
                 MISSING_IMAGE => Task::Failed,
                 _ => Task::Complete,
             },
@@ -253,15 +253,17 @@ impl World {
 
     /// Returns whether a pod and a volume are unchanged, based on their versions as in Kubernetes.
     fn is_unchanged(&self, server: Server, basis: &StepBasis) -> bool {
-        self.pods.get(&server).copied() == basis.pod && self.created.get(&server).copied() == basis.created
+        self.pods.get(&server).copied() == basis.pod
+            && self.created_counts.get(&server).copied() == basis.created_counts
     }
 
     /// Executes the step that the operator decided on when it observed `basis`.
     ///
     /// # Panics
     /// Panics if the step loses data.
-    pub(crate) fn act(&mut self, step: &Step, basis: &StepBasis) {
-        let created_counts = |world: &World, server| world.created.get(&server).copied().unwrap_or_default();
+    pub(crate) fn apply_step(&mut self, step: &Step, basis: &StepBasis) {
+        let created_counts =
+            |world: &World, server| world.created_counts.get(&server).copied().unwrap_or_default();
         match step {
             Step::CreateVolume(server) if self.refused_object == Some(Object::Volume(*server)) => {}
             Step::Backup | Step::CheckImage if self.refused_object == Some(Object::Task) => {}
@@ -273,7 +275,7 @@ impl World {
                 if !self.volumes.contains_key(server) && self.record == basis.record =>
             {
                 let (disks, pods) = created_counts(self, *server);
-                self.created.insert(*server, (disks + 1, pods));
+                self.created_counts.insert(*server, (disks + 1, pods));
                 self.volumes.insert(
                     *server,
                     ModelVolume {
@@ -339,7 +341,7 @@ impl World {
                 (self.voters, self.known_disks) = ([*server].into(), [(*server, disk)].into());
                 (self.learner, self.recover) = (None, Some((*server, true)));
             }
-            Step::CheckImage => drop(self.checked.insert(basis.spec.image)),
+            Step::CheckImage => drop(self.checked_images.insert(basis.spec.image)),
             Step::Backup => drop(self.backed_up.insert(basis.spec.image)),
             _ => {}
         }
@@ -358,13 +360,13 @@ impl World {
             return;
         }
         let image = template.image.parse().expect("images are numbers");
-        if !self.voters.is_empty() && !self.started.contains(&image) {
+        if !self.voters.is_empty() && !self.started_images.contains(&image) {
             assert!(
                 image != MISSING_IMAGE && self.backed_up.contains(&image),
                 "{server} got its image too early: {self:#?}"
             );
         }
-        let incarnation = &mut self.created.entry(server).or_default().1;
+        let incarnation = &mut self.created_counts.entry(server).or_default().1;
         *incarnation += 1;
         self.pods.insert(
             server,
@@ -382,17 +384,17 @@ impl World {
             StartMode::Bootstrap(last_founder) => pod.disk.map(|disk| (*server, disk, last_founder)),
             StartMode::Join(_) => None,
         };
-        let present: Vec<_> = self.pods.iter().filter_map(running_founder).collect();
-        let Some((_, _, last_founder)) = present.first().copied() else { return };
+        let running_founders: Vec<_> = self.pods.iter().filter_map(running_founder).collect();
+        let Some((_, _, last_founder)) = running_founders.first().copied() else { return };
         let founders: BTreeSet<Server> = (1..=last_founder.0).map(Server).collect();
         if self.voters.is_empty()
-            && present.len() * 2 > founders.len()
+            && running_founders.len() * 2 > founders.len()
             && founders.iter().all(|founder| {
-                excluded.contains(founder) || present.iter().any(|(server, ..)| server == founder)
+                excluded.contains(founder) || running_founders.iter().any(|(server, ..)| server == founder)
             })
         {
             assert!(self.known_disks.is_empty(), "created a cluster that already has data");
-            self.known_disks = present.iter().map(|(server, disk, _)| (*server, *disk)).collect();
+            self.known_disks = running_founders.iter().map(|(server, disk, _)| (*server, *disk)).collect();
             self.voters = founders;
         }
     }

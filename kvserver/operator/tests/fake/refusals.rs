@@ -65,14 +65,14 @@ fn each_refusal_is_reported_with_its_remedy_until_it_ends() {
 fn foreign_objects_are_reported_and_left_unchanged() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 1 }));
-        let foreign =
+        let foreign_objects =
             [("services", "kv"), ("secrets", "kv-certificates"), (CLAIMS, "kv-s1"), ("services", "kv-http")];
-        let objects = foreign.map(|(kind, name)| {
+        let objects = foreign_objects.map(|(kind, name)| {
             let object = json!({ "metadata": { "name": name }, "data": { "password": "eA==" } });
             kubernetes.api.lock().create(kind, object).expect("the object does not exist yet")
         });
         kubernetes.start_operator();
-        for ((kind, name), object) in foreign.into_iter().zip(objects) {
+        for ((kind, name), object) in foreign_objects.into_iter().zip(objects) {
             if name == "kv-http" {
                 // The servers do not need this service.
                 kubernetes.wait_until_ready().await;

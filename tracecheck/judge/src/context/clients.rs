@@ -24,7 +24,7 @@ pub(crate) struct LastOperation {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clients {
     invoked: FxHashMap<Op, Invocation>,
-    work: SortedMap<u32, LastOperation>,
+    last_operations: SortedMap<u32, LastOperation>,
     /// The index and digest of the entries executed for each operation.
     entries: FxHashMap<Op, Vec<(Index, u64)>>,
 }
@@ -33,14 +33,15 @@ impl Clients {
     pub(super) fn observe(&mut self, record: &Record) {
         match &record.event {
             Event::Invoke { op, call } if is_client(record.at.node, *op) => {
-                self.work
+                self.last_operations
                     .insert(op.client_id, LastOperation { op: *op, invoked_at: record.at, returned: None });
                 self.invoked
                     .entry(*op)
                     .or_insert_with(|| Invocation { at: record.at, call: KvCall::clone(call) });
             }
             Event::Return { op, .. } => {
-                if let Some(work) = self.work.get_mut(&op.client_id).filter(|work| work.op == *op) {
+                if let Some(work) = self.last_operations.get_mut(&op.client_id).filter(|work| work.op == *op)
+                {
                     work.returned.get_or_insert(record.at);
                 }
             }
@@ -56,7 +57,7 @@ impl Clients {
 
     /// Whether any operation was invoked.
     pub(crate) fn any_invoked(&self) -> bool {
-        !self.work.is_empty()
+        !self.last_operations.is_empty()
     }
 
     /// Returns the first Invoke of an operation.
@@ -65,7 +66,7 @@ impl Clients {
     }
 
     pub(crate) fn last_operation(&self, client: u32) -> Option<LastOperation> {
-        self.work.get(&client).copied()
+        self.last_operations.get(&client).copied()
     }
 
     /// Returns the entries that any server executed for an operation.

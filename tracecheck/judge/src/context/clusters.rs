@@ -13,7 +13,7 @@ use tracecheck_schema::{GroupId, Server, Term};
 
 /// The fields of [`Context`] that belong to one cluster, while another cluster is selected.
 #[derive(Clone, Debug)]
-pub(super) struct Parked {
+pub(super) struct InactiveCluster {
     members: Members,
     commits: Commits,
     all_servers: Vec<Server>,
@@ -24,9 +24,9 @@ pub(super) struct Parked {
     votes: SortedMap<(Term, Server), Vec<Vote>>,
 }
 
-impl Parked {
-    pub(super) fn new(servers: &[Server]) -> Parked {
-        Parked {
+impl InactiveCluster {
+    pub(super) fn new(servers: &[Server]) -> InactiveCluster {
+        InactiveCluster {
             members: Members::new(servers),
             commits: Commits::default(),
             all_servers: servers.to_vec(),
@@ -53,18 +53,18 @@ impl Context {
 
     /// Whether the run has groups, and the current record is about none of them. The configuration server runs no Raft.
     pub(crate) fn is_outside_groups(&self) -> bool {
-        self.group.is_none() && !self.parked.is_empty()
+        self.group.is_none() && !self.inactive_clusters.is_empty()
     }
 
     fn swap_with(&mut self, group: Option<GroupId>) {
-        let Some(parked) = group.and_then(|group| self.parked.get_mut(&group)) else { return };
-        swap(&mut self.members, &mut parked.members);
-        swap(&mut self.commits, &mut parked.commits);
-        swap(&mut self.all_servers, &mut parked.all_servers);
-        swap(&mut self.servers, &mut parked.servers);
-        swap(&mut self.replicas, &mut parked.replicas);
-        swap(&mut self.links, &mut parked.links);
-        swap(&mut self.vote_requests, &mut parked.vote_requests);
-        swap(&mut self.votes, &mut parked.votes);
+        let Some(cluster) = group.and_then(|group| self.inactive_clusters.get_mut(&group)) else { return };
+        swap(&mut self.members, &mut cluster.members);
+        swap(&mut self.commits, &mut cluster.commits);
+        swap(&mut self.all_servers, &mut cluster.all_servers);
+        swap(&mut self.servers, &mut cluster.servers);
+        swap(&mut self.replicas, &mut cluster.replicas);
+        swap(&mut self.links, &mut cluster.links);
+        swap(&mut self.vote_requests, &mut cluster.vote_requests);
+        swap(&mut self.votes, &mut cluster.votes);
     }
 }

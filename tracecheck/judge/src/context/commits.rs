@@ -21,38 +21,38 @@ pub(crate) struct Commit {
 /// The commits, keyed by index. Most indexes are committed once, so additional commits are stored separately.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Commits {
-    first: BTreeMap<Index, Commit>,
-    others: FxHashMap<Index, Vec<Commit>>,
+    first_commits: BTreeMap<Index, Commit>,
+    other_commits: FxHashMap<Index, Vec<Commit>>,
 }
 
 impl Commits {
     /// Adds a commit. Duplicates of earlier commits are ignored, so that memory use is proportional to the log.
     pub(crate) fn add(&mut self, commit: Commit, order: &Order) {
-        let repeats = self.at(commit.index).any(|other| {
+        let is_duplicate = self.at(commit.index).any(|other| {
             (other.entry_term, other.operation) == (commit.entry_term, commit.operation)
                 && other.term <= commit.term
                 && order.happens_before(other.at, commit.at)
         });
-        if repeats {
+        if is_duplicate {
             return;
         }
-        match self.first.entry(commit.index) {
+        match self.first_commits.entry(commit.index) {
             Entry::Vacant(slot) => {
                 slot.insert(commit);
             }
-            Entry::Occupied(_) => self.others.entry(commit.index).or_default().push(commit),
+            Entry::Occupied(_) => self.other_commits.entry(commit.index).or_default().push(commit),
         }
     }
 
     /// Iterates over the commits at an index.
     pub(crate) fn at(&self, index: Index) -> impl Iterator<Item = &Commit> {
-        let others = if self.others.is_empty() { None } else { self.others.get(&index) };
-        self.first.get(&index).into_iter().chain(others.into_iter().flatten())
+        let others = if self.other_commits.is_empty() { None } else { self.other_commits.get(&index) };
+        self.first_commits.get(&index).into_iter().chain(others.into_iter().flatten())
     }
 
     /// Iterates over the commits at or after an index, in index order.
     pub(crate) fn starting_at(&self, index: Index) -> impl Iterator<Item = &Commit> {
-        self.first.range(index..).flat_map(|(index, _)| self.at(*index))
+        self.first_commits.range(index..).flat_map(|(index, _)| self.at(*index))
     }
 
     /// Whether this index or a later one was committed before the record `at`.
@@ -62,6 +62,6 @@ impl Commits {
 
     /// Returns the highest committed index, or 0 if there is none.
     pub(crate) fn last(&self) -> Index {
-        self.first.last_key_value().map_or(0, |(index, _)| *index)
+        self.first_commits.last_key_value().map_or(0, |(index, _)| *index)
     }
 }

@@ -69,7 +69,7 @@ struct Link {
     /// The sender's incarnation.
     inc: u32,
     /// Messages that have been created but not yet sent.
-    waiting: VecDeque<Request>,
+    unsent: VecDeque<Request>,
     /// Sent messages, each with the incarnation and sequence number of its Send.
     sent: VecDeque<((u32, u64), Request)>,
     /// Whether any older message has been evicted.
@@ -86,27 +86,27 @@ impl Links {
         if link.inc != inc {
             // After a restart, old unsent messages are lost, but old sent ones may still arrive.
             link.inc = inc;
-            link.waiting.clear();
+            link.unsent.clear();
         }
         link
     }
 
     /// Adds an AppendEntry record.
     pub(crate) fn note_created(&mut self, from: Server, to: Server, request: Request) {
-        self.link(from, to, request.at.inc).waiting.push_back(request);
+        self.link(from, to, request.at.inc).unsent.push_back(request);
     }
 
     /// Adds the Send record for an AppendEntries.
     pub(crate) fn note_sent(&mut self, from: Server, to: Server, term: Term, at: Stamp) {
         let link = self.link(from, to, at.inc);
         // Any unsent message from an earlier term has been discarded.
-        while link.waiting.front().is_some_and(|first| first.term < term) {
-            link.waiting.pop_front();
+        while link.unsent.front().is_some_and(|first| first.term < term) {
+            link.unsent.pop_front();
         }
-        if link.waiting.front().is_none_or(|first| first.term != term) {
+        if link.unsent.front().is_none_or(|first| first.term != term) {
             return;
         }
-        let Some(request) = link.waiting.pop_front() else { return };
+        let Some(request) = link.unsent.pop_front() else { return };
         link.sent.push_back(((at.inc, at.seq), request));
         if link.sent.len() > MAX_SENT_PER_LINK {
             link.sent.pop_front();

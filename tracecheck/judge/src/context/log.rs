@@ -26,7 +26,7 @@ pub(crate) enum EntryLookup {
     /// An entry that was compacted or is covered by a snapshot.
     Covered,
     /// Nothing, because the log ends before this index.
-    Beyond,
+    PastEnd,
     /// The trace does not show the entry at this index.
     Unknown,
 }
@@ -38,7 +38,7 @@ impl EntryLookup {
         match self {
             EntryLookup::Entry(slot) => Some(slot == Slot { term, operation }),
             EntryLookup::Covered => Some(true),
-            EntryLookup::Beyond => Some(false),
+            EntryLookup::PastEnd => Some(false),
             EntryLookup::Unknown => None,
         }
     }
@@ -86,7 +86,7 @@ impl Log {
         if index > self.base {
             let offset = usize::try_from(index - self.base - 1).ok();
             let slot = offset.and_then(|offset| self.slots.get(offset));
-            return slot.map_or(EntryLookup::Beyond, |slot| EntryLookup::Entry(*slot));
+            return slot.map_or(EntryLookup::PastEnd, |slot| EntryLookup::Entry(*slot));
         }
         if index > self.snapshot.0 && index <= self.unknown {
             EntryLookup::Unknown
@@ -107,7 +107,7 @@ impl Log {
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         match self.at(index) {
             EntryLookup::Entry(slot) => Some(slot.term),
-            EntryLookup::Beyond => None,
+            EntryLookup::PastEnd => None,
             _ if index == 0 => Some(0),
             _ if index == self.snapshot.0 => Some(self.snapshot.1),
             _ if index == self.base => self.base_term,

@@ -16,7 +16,7 @@ pub(crate) struct Members {
     /// The terms of the committed configuration entries, by index.
     committed: SortedMap<Index, Term>,
     /// Whether the last record changed the configuration stored in an existing entry.
-    replaces: bool,
+    has_replaced_entry: bool,
     servers: PerServer<ActiveConfiguration>,
 }
 
@@ -24,9 +24,9 @@ pub(crate) struct Members {
 #[derive(Clone, Debug, Default)]
 struct ActiveConfiguration {
     /// The current configuration and the index of its entry.
-    now: Option<(Index, Configuration)>,
+    current: Option<(Index, Configuration)>,
     /// The configuration at the start of the current step.
-    before: Option<(Index, Configuration)>,
+    at_step_start: Option<(Index, Configuration)>,
 }
 
 impl Members {
@@ -35,19 +35,19 @@ impl Members {
             initial: Configuration::new(voters),
             entries: SortedMap::default(),
             committed: SortedMap::default(),
-            replaces: false,
+            has_replaced_entry: false,
             servers: PerServer::default(),
         }
     }
 
     /// Stores the configuration that an event carries, or marks a configuration as committed.
     pub(super) fn observe(&mut self, event: &Event) {
-        self.replaces = false;
+        self.has_replaced_entry = false;
         match event {
             Event::ConfigEntry { index, entry_term, voters, voters_outgoing, learners } => {
                 let configuration = Configuration::from_sets(voters, voters_outgoing, learners);
                 let old = self.entries.insert((*index, *entry_term), configuration.clone());
-                self.replaces = old.is_some_and(|old| old != configuration);
+                self.has_replaced_entry = old.is_some_and(|old| old != configuration);
             }
             Event::CoordCommit { index, entry_term, .. }
                 if self.entries.contains_key(&(*index, *entry_term)) =>
@@ -60,8 +60,8 @@ impl Members {
 
     pub(super) fn begin_step(&mut self, server: Server) {
         if !self.entries.is_empty() {
-            let in_force = self.servers.get_mut(server);
-            in_force.before = in_force.now.clone();
+            let active = self.servers.get_mut(server);
+            active.at_step_start = active.current.clone();
         }
     }
 
@@ -78,13 +78,13 @@ impl Members {
             })
         };
         let now = log.latest(&self.entries).or_else(covered).map(|(index, members)| (index, members.clone()));
-        self.servers.get_mut(server).now = now;
+        self.servers.get_mut(server).current = now;
     }
 
     /// Whether the last record changed the configuration stored in an existing entry. Configuration entries are
     /// otherwise indistinguishable.
     pub(crate) fn replaced_entry(&self) -> bool {
-        self.replaces
+        self.has_replaced_entry
     }
 
     /// Whether the run contains any membership change, committed or not.
@@ -100,7 +100,7 @@ impl Members {
     /// Returns the configuration that a server uses and the index of its entry, which is 0 for the initial
     /// configuration.
     pub(crate) fn configuration_of(&self, server: Server) -> (Index, &Configuration) {
-        let now = self.servers.get(server).and_then(|view| view.now.as_ref());
+        let now = self.servers.get(server).and_then(|view| view.current.as_ref());
         now.map_or((0, &self.initial), |(index, configuration)| (*index, configuration))
     }
 
@@ -112,11 +112,11 @@ impl Members {
             EntryLookup::Covered => {
                 log.snapshot == (*index, *term) || self.committed.get(index) == Some(term)
             }
-            EntryLookup::Beyond | EntryLookup::Unknown => false,
+            EntryLookup::PastEnd | EntryLookup::Unknown => false,
         };
         let latest = self.entries.iter().rev().filter(|(index, _)| is_in_log(index));
-        let as_learner = latest.take_while(|(_, members)| members.learners.contains(learner));
-        as_learner.last().map(|(index, _)| *index)
+        let learner_entries = latest.take_while(|(_, members)| members.learners.contains(learner));
+        learner_entries.last().map(|(index, _)| *index)
     }
 
     /// Whether `voter` is a voter in the configuration of `server`.
@@ -128,7 +128,7 @@ impl Members {
     /// configuration from before this step also counts, because the step may have counted the votes first.
     pub(crate) fn shortfall(&self, server: Server, granted: &ServerSet) -> Option<Shortfall> {
         let shortfall = self.configuration_of(server).1.shortfall(granted)?;
-        let before = self.servers.get(server).and_then(|view| view.before.as_ref());
+        let before = self.servers.get(server).and_then(|view| view.at_step_start.as_ref());
         let before = before.map_or(&self.initial, |(_, configuration)| configuration);
         before.shortfall(granted).map(|_| shortfall)
     }

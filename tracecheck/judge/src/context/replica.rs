@@ -119,7 +119,7 @@ pub(crate) struct EntryCopy {
 
 /// An AppendConfirm whose message has not been sent.
 #[derive(Clone, Copy, Debug)]
-struct Confirm {
+struct UnsentConfirmation {
     to: Server,
     term: Term,
     index: Index,
@@ -154,12 +154,12 @@ pub(crate) struct Replica {
     disk_at: Option<Stamp>,
     /// Whether the trace so far fully determines the contents of the disk.
     is_disk_known: bool,
-    real: bool,
+    has_real_disk: bool,
     pending: VecDeque<Pending>,
     copies: SortedMap<Term, VecDeque<EntryCopy>>,
-    confirms: VecDeque<Confirm>,
+    unsent_confirms: VecDeque<UnsentConfirmation>,
     /// What this incarnation has learned from its last leader.
-    pub(crate) from_leader: LeaderUpdates,
+    pub(crate) leader_updates: LeaderUpdates,
     /// The term of the last entry covered by the most recently sent acknowledgement.
     pub(crate) confirmed_term: Option<Term>,
 }
@@ -167,7 +167,7 @@ pub(crate) struct Replica {
 impl Replica {
     /// Returns what is known to be on disk.
     pub(crate) fn durable(&self) -> &Image {
-        if self.real { &self.disk } else { &self.written }
+        if self.has_real_disk { &self.disk } else { &self.written }
     }
 
     /// Whether the trace fully determines the contents of this incarnation's disk.
@@ -185,11 +185,11 @@ impl Replica {
             vote: (state.term, state.voted_for),
             log: Log::unknown(state.last_index, state.last_term),
         });
-        (self.real, self.is_disk_known, self.disk_at) = (real, state.is_some(), Some(at));
+        (self.has_real_disk, self.is_disk_known, self.disk_at) = (real, state.is_some(), Some(at));
         self.disk = if real { self.written.clone() } else { Image::default() };
         self.replaced = None;
-        self.confirms.clear();
-        self.from_leader = LeaderUpdates::default();
+        self.unsent_confirms.clear();
+        self.leader_updates = LeaderUpdates::default();
     }
 
     /// Sets the contents of the disk from a `Restored` record.
@@ -200,7 +200,7 @@ impl Replica {
         for (index, term) in terms {
             self.note_entry(term, index, now);
         }
-        self.disk = if self.real { image.clone() } else { Image::default() };
+        self.disk = if self.has_real_disk { image.clone() } else { Image::default() };
         (self.written, self.is_disk_known, self.disk_at) = (image, true, Some(now.at));
     }
 
@@ -215,7 +215,7 @@ impl Replica {
         {
             self.replaced = Some(ReplacedEntries { at: now.at, from, slots });
         }
-        if self.real {
+        if self.has_real_disk {
             self.pending.push_back(Pending { write, at: now.at, after: self.written.summary() });
         } else {
             self.mark_durable(&write, now);
@@ -240,13 +240,13 @@ impl Replica {
     /// with the record.
     pub(crate) fn synced(&mut self, vote: TermAndVote, last: (Index, Term), snapshot: Index, now: Moment) {
         let summary = Summary { vote, last: (last.0, Some(last.1)), snapshot };
-        let count = |fits: &dyn Fn(&Summary) -> bool| {
-            let position = self.pending.iter().rposition(|write| fits(&write.after));
-            position.map(|index| index + 1).or_else(|| fits(&self.disk.summary()).then_some(0))
+        let count = |predicate: &dyn Fn(&Summary) -> bool| {
+            let position = self.pending.iter().rposition(|write| predicate(&write.after));
+            position.map(|index| index + 1).or_else(|| predicate(&self.disk.summary()).then_some(0))
         };
-        let exactly = count(&|after| after.vote == vote && after.has_same_log(&summary));
+        let exact_match = count(&|after| after.vote == vote && after.has_same_log(&summary));
         self.disk_at = Some(now.at);
-        let Some(count) = exactly.or_else(|| count(&|after| after.has_same_log(&summary))) else {
+        let Some(count) = exact_match.or_else(|| count(&|after| after.has_same_log(&summary))) else {
             self.pending.clear();
             self.disk = Image { vote, log: Log::unknown(last.0, last.1) };
             self.is_disk_known = false;
@@ -312,16 +312,16 @@ impl Replica {
         (term, commit): (Term, Index),
         (index, reported_term): (Index, Option<Term>),
     ) {
-        if self.from_leader.term != term {
-            self.from_leader = LeaderUpdates { term, ..LeaderUpdates::default() };
+        if self.leader_updates.term != term {
+            self.leader_updates = LeaderUpdates { term, ..LeaderUpdates::default() };
         }
-        self.from_leader.match_index = self.from_leader.match_index.max(index);
-        self.from_leader.commit = self.from_leader.commit.max(commit);
+        self.leader_updates.match_index = self.leader_updates.match_index.max(index);
+        self.leader_updates.commit = self.leader_updates.commit.max(commit);
         if index > 0 {
             let entry_term = reported_term.or_else(|| self.written.log.term_at(index));
-            self.confirms.push_back(Confirm { to, term, index, entry_term });
-            if self.confirms.len() > MAX_UNSENT_CONFIRMS {
-                self.confirms.pop_front();
+            self.unsent_confirms.push_back(UnsentConfirmation { to, term, index, entry_term });
+            if self.unsent_confirms.len() > MAX_UNSENT_CONFIRMS {
+                self.unsent_confirms.pop_front();
             }
         }
     }
@@ -329,12 +329,12 @@ impl Replica {
     /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server were discarded.
     pub(crate) fn note_confirmation_sent(&mut self, to: Server, term: Term, index: Index) {
         let position = self
-            .confirms
+            .unsent_confirms
             .iter()
             .position(|confirm| (confirm.to, confirm.term, confirm.index) == (to, term, index));
-        self.confirmed_term = position.and_then(|index| self.confirms[index].entry_term);
+        self.confirmed_term = position.and_then(|index| self.unsent_confirms[index].entry_term);
         let mut index = 0;
-        self.confirms.retain(|confirm| {
+        self.unsent_confirms.retain(|confirm| {
             index += 1;
             confirm.to != to || position.is_none_or(|matched| index > matched + 1)
         });

@@ -114,19 +114,21 @@ fn valid_results(
     left: &[usize],
 ) -> Vec<String> {
     match left {
-        [only] if hidden.is_empty() => {
+        [only_operation] if hidden.is_empty() => {
             let operations: Vec<&Operation> = visible.iter().collect();
             let first = shrinker.initial_values().into_iter();
             let first = first.map(|first| first.map_or(UNOBSERVED_VALUE, |number| history.value(number)));
             let values = distinct(
-                first.flat_map(|first| possible_values::values(&operations, *only, first)).collect(),
+                first
+                    .flat_map(|first| possible_values::values(&operations, *only_operation, first))
+                    .collect(),
             );
             if values.iter().any(|value| value == UNOBSERVED_VALUE) { Vec::new() } else { values }
         }
         _ if shrinker.cutoff > 0 => Vec::new(),
-        [only]
+        [only_operation]
             if history.get(core.prefix.last().map_or(0, |last| *last as usize)).as_ref()
-                == visible.get(*only) =>
+                == visible.get(*only_operation) =>
         {
             let values = shrinker.valid_results(&core.prefix);
             let mut values: Vec<String> =
@@ -150,11 +152,11 @@ fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet)
         let problem = shrinker.problem(subset, first);
         let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
         let outcome = search(problem, Strategy::Depth, &mut MAX_STEPS.clone());
-        let numbered =
+        let to_numbers =
             |order: Vec<u32>| order.iter().map(|step| numbers[*step as usize]).collect::<Vec<u32>>();
         match outcome {
-            Outcome::Found(Some(order)) => Ok(numbered(order)),
-            Outcome::NoOrder(Some(order), _) => Err(numbered(order)),
+            Outcome::Found(Some(order)) => Ok(to_numbers(order)),
+            Outcome::NoOrder(Some(order), _) => Err(to_numbers(order)),
             _ => Err(Vec::new()),
         }
     };
@@ -169,10 +171,10 @@ fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet)
     let is_write = |index: u32| history.get(index as usize).is_some_and(|operation| !observes(&operation));
     sort_indexes(&mut candidates, &|left, right| is_write(left).cmp(&is_write(right)));
     // If possible, the order should include the outcomes of all writes that are shown.
-    let listed: &[u32] = if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
-    for extra in [listed, &[]] {
+    let listed_writes: &[u32] = if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
+    for extra_writes in [listed_writes, &[]] {
         for left_out in candidates.iter().take(MAX_CANDIDATES) {
-            let rest = core.needed.iter().chain(extra).copied().filter(|index| index != left_out);
+            let rest = core.needed.iter().chain(extra_writes).copied().filter(|index| index != left_out);
             if let Ok(mut order) = order(&rest.collect::<Vec<u32>>()) {
                 order.retain(|index| index != left_out);
                 return (vec![*left_out], order);

@@ -39,38 +39,38 @@ impl KeyOperation {
 pub(super) struct Keys {
     operations: Vec<KeyOperation>,
     /// The end of each key's operations.
-    ends: Vec<usize>,
+    end_offsets: Vec<usize>,
 }
 
 impl Keys {
     pub(super) fn new(history: &History) -> Keys {
-        let mut ends = vec![0; history.key_count()];
+        let mut end_offsets = vec![0; history.key_count()];
         for operation in &history.operations {
-            ends[operation.key as usize] += 1;
+            end_offsets[operation.key as usize] += 1;
         }
         // The write position for each key. It starts at the beginning of the key's range and finishes at the end.
         let mut start = 0;
-        for end in &mut ends {
+        for end in &mut end_offsets {
             (start, *end) = (start + *end, start);
         }
         let placeholder =
             KeyOperation { invoked: 0, returned: 0, value: EMPTY, index: 0, action: Action::Nothing };
         let mut operations = vec![placeholder; history.len()];
         for (index, operation) in (0_u32..).zip(&history.operations) {
-            let next = &mut ends[operation.key as usize];
+            let next = &mut end_offsets[operation.key as usize];
             operations[*next] = KeyOperation::new(index, operation, history.initial);
             *next += 1;
         }
-        Keys { operations, ends }
+        Keys { operations, end_offsets }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.ends.len()
+        self.end_offsets.len()
     }
 
     /// Iterates over each key's operations, ordered by key number.
     pub(super) fn iter(&self) -> impl Iterator<Item = &[KeyOperation]> {
-        let starts = std::iter::once(0).chain(self.ends.iter().copied());
-        starts.zip(&self.ends).map(|(start, end)| &self.operations[start..*end])
+        let starts = std::iter::once(0).chain(self.end_offsets.iter().copied());
+        starts.zip(&self.end_offsets).map(|(start, end)| &self.operations[start..*end])
     }
 }

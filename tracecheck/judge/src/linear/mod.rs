@@ -82,8 +82,8 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
     let mut by_zones = 0;
     let mut unknown = None;
     for (key, operations) in (0_u32..).zip(keys.iter()) {
-        let by_zone = zones.judge(history, operations);
-        if by_zone == ZoneVerdict::Linearizable {
+        let zone_verdict = zones.judge(history, operations);
+        if zone_verdict == ZoneVerdict::Linearizable {
             by_zones += 1;
             continue;
         }
@@ -92,7 +92,7 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
             let explanation = explain::explain(history, key, (&indexes, witnesses), budget.explaining);
             Verdict::Violation(Box::new(explanation))
         };
-        if let ZoneVerdict::Violation(witnesses) = by_zone {
+        if let ZoneVerdict::Violation(witnesses) = zone_verdict {
             return violation(&witnesses);
         }
         let problem = Problem::new(history, indexes.iter().map(|index| (*index, Mode::AsRecorded)));

@@ -48,7 +48,7 @@ impl Orders<'_> {
             return false;
         }
         let is_required = |index: usize| index == self.target || self.end(index) != u64::MAX;
-        let mut possible = (0..count).all(|index| is_done(index) || !is_required(index));
+        let mut is_possible = (0..count).all(|index| is_done(index) || !is_required(index));
         for next in 0..count {
             let invoked = self.operations[next].invoked;
             if is_done(next) || (0..count).any(|other| !is_done(other) && self.end(other) < invoked) {
@@ -62,26 +62,26 @@ impl Orders<'_> {
             if let Some(after) = after
                 && self.can_complete(done | 1 << next, &after)
             {
-                possible = true;
+                is_possible = true;
                 if next == self.target {
                     self.values.push(value.to_owned());
                 }
             }
         }
-        self.memo.insert((done, value.to_owned()), possible);
-        possible
+        self.memo.insert((done, value.to_owned()), is_possible);
+        is_possible
     }
 
     /// Returns the value after an operation, or `None` if the current value contradicts its outcome.
     fn effect(&self, index: usize, current: &str) -> Option<String> {
         let operation = self.operations[index];
-        let legal = match (&operation.call, &operation.outcome) {
+        let is_legal = match (&operation.call, &operation.outcome) {
             (_, KvOutcome::Failed {}) => false,
             (KvCall::Get { .. }, KvOutcome::Value { value }) => value == current,
             (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped }) => *swapped == (from == current),
             _ => true,
         };
-        legal.then(|| value_after(operation, current))
+        is_legal.then(|| value_after(operation, current))
     }
 }
 

@@ -88,10 +88,10 @@ pub(super) fn summarize(case: &Case<'_>) -> String {
         (None, []) => general_message,
         (None, values) => {
             let values: Vec<String> = values.iter().take(4).map(|value| quote(value)).collect();
-            let possible =
+            let possible_text =
                 if case.possible_values.len() > 4 { "another value".to_owned() } else { join_or(&values) };
             format!(
-                "{observed}, but in every valid order of the other operations, the value of {} was {possible} at \
+                "{observed}, but in every valid order of the other operations, the value of {} was {possible_text} at \
                  that point.",
                 case.key
             )
@@ -209,20 +209,22 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
         ));
     }
     // The time of the overwrite is unknown, but another operation had already observed a newer value.
-    let newer = case.needed().find(|other| {
-        let older = || {
+    let newer_read = case.needed().find(|other| {
+        let is_value_older = || {
             case.needed().any(|first| observed_value(first) == Some(value) && precedes(first, other))
                 || writers.iter().all(|writer| precedes(writer, other))
         };
-        observed_value(other).is_some_and(|seen| seen != value) && precedes(other, operation) && older()
+        observed_value(other).is_some_and(|seen| seen != value)
+            && precedes(other, operation)
+            && is_value_older()
     })?;
-    let was_overwritten =
-        !case.possible_values.is_empty() && case.possible_values.iter().all(|possible| possible != value);
+    let was_overwritten = !case.possible_values.is_empty()
+        && case.possible_values.iter().all(|possible_text| possible_text != value);
     (was_overwritten && writers.len() <= 1 && !appends).then(|| {
-        let seen = observed_value(newer).map(quote).unwrap_or_default();
-        let newer = operation_name(newer);
+        let seen = observed_value(newer_read).map(quote).unwrap_or_default();
+        let newer_read = operation_name(newer_read);
         format!(
-            "{claim}, even though {newer} had found {seen} before it was invoked: by then, {overwritten}."
+            "{claim}, even though {newer_read} had found {seen} before it was invoked: by then, {overwritten}."
         )
     })
 }

@@ -51,14 +51,14 @@ pub(super) struct Shrinker<'a> {
     /// The remaining step budget, shared by all sets.
     steps: u64,
     /// Whether any search was inconclusive.
-    undecided: bool,
+    is_inconclusive: bool,
     /// The operation where the last search got stuck.
-    stuck: u32,
+    stuck_operation: u32,
 }
 
 impl<'a> Shrinker<'a> {
     pub(super) fn new(history: &'a History, operations: &'a [u32], steps: u64) -> Shrinker<'a> {
-        Shrinker { history, all: operations, cutoff: 0, steps, undecided: false, stuck: 0 }
+        Shrinker { history, all: operations, cutoff: 0, steps, is_inconclusive: false, stuck_operation: 0 }
     }
 
     fn operation(&self, index: u32) -> &'a CompactOperation {
@@ -87,20 +87,20 @@ impl<'a> Shrinker<'a> {
         if self.cutoff == 0 {
             return vec![Some(self.history.initial)];
         }
-        let counted = self.all.iter().map(|index| self.operation(*index));
-        let counted = counted.filter(|operation| operation.returned > self.cutoff);
-        let observed = counted.filter(|operation| matches!(operation.kind, Kind::Get | Kind::Cas));
+        let after_cutoff = self.all.iter().map(|index| self.operation(*index));
+        let after_cutoff = after_cutoff.filter(|operation| operation.returned > self.cutoff);
+        let observed = after_cutoff.filter(|operation| matches!(operation.kind, Kind::Get | Kind::Cas));
         let values = distinct(observed.map(|operation| operation.observed).collect());
         std::iter::once(None).chain(values.into_iter().map(Some)).collect()
     }
 
     fn has_no_order(&mut self, subset: &[u32]) -> bool {
         if self.steps == 0 {
-            self.undecided = true;
+            self.is_inconclusive = true;
             return false;
         }
         let first_values = self.initial_values();
-        self.undecided |= first_values.len() > MAX_INITIAL_VALUES;
+        self.is_inconclusive |= first_values.len() > MAX_INITIAL_VALUES;
         first_values.len() <= MAX_INITIAL_VALUES
             && first_values.into_iter().all(|first| self.has_no_order_from(subset, first))
     }
@@ -116,9 +116,9 @@ impl<'a> Shrinker<'a> {
         let outcome = search(problem, Strategy::Both(500), &mut steps);
         let work = (allowed - steps) * weight + self.all.len() as u64 / 8;
         self.steps = self.steps.saturating_sub(work);
-        self.undecided |= matches!(outcome, Outcome::OutOfSteps | Outcome::TooWide(_));
+        self.is_inconclusive |= matches!(outcome, Outcome::OutOfSteps | Outcome::TooWide(_));
         if let Outcome::NoOrder(_, stuck) = outcome {
-            self.stuck = stuck;
+            self.stuck_operation = stuck;
         }
         matches!(outcome, Outcome::NoOrder(..))
     }
@@ -181,7 +181,7 @@ impl<'a> Shrinker<'a> {
             needed = self.remove_unneeded(needed, size, false);
             size = (size / 2).min(needed.len() / 2);
         }
-        self.undecided = false;
+        self.is_inconclusive = false;
         let needed = if needed.len() <= SMALL_SET_SIZE {
             let first = self.remove_unneeded(needed.clone(), 1, false);
             let second = self.remove_unneeded(needed, 1, true);
@@ -191,7 +191,7 @@ impl<'a> Shrinker<'a> {
         };
         let steps = self.problem(&needed, None).steps;
         let forgotten = steps.iter().filter(|step| !step.returns()).map(|step| step.index).collect();
-        ConflictSet { needed, forgotten, minimal: !self.undecided && self.steps > 0, prefix }
+        ConflictSet { needed, forgotten, minimal: !self.is_inconclusive && self.steps > 0, prefix }
     }
 
     /// Returns the length of the shortest prefix, in return order, that has no valid order. A search usually gets stuck
@@ -199,17 +199,18 @@ impl<'a> Shrinker<'a> {
     fn shortest_prefix(&mut self, returned: &[u32]) -> usize {
         let mut low = 0;
         let mut high = returned.len();
-        let mut tried = high;
+        let mut probe_len = high;
         while low + 1 < high {
-            if self.has_no_order(&returned[..tried]) {
-                high = tried;
-                let stuck = returned.iter().position(|index| *index == self.stuck).unwrap_or(0);
+            if self.has_no_order(&returned[..probe_len]) {
+                high = probe_len;
+                let stuck = returned.iter().position(|index| *index == self.stuck_operation).unwrap_or(0);
                 low = low.max(stuck);
-                tried = if (low + 1..high).contains(&(stuck + 1)) { stuck + 1 } else { low.midpoint(high) };
+                probe_len =
+                    if (low + 1..high).contains(&(stuck + 1)) { stuck + 1 } else { low.midpoint(high) };
             } else {
                 // The complete set is known to have no valid order, even if this search did not prove it.
-                low = if tried < high { low.max(tried) } else { low };
-                tried = low.midpoint(high);
+                low = if probe_len < high { low.max(probe_len) } else { low };
+                probe_len = low.midpoint(high);
             }
         }
         high

@@ -28,7 +28,7 @@ struct Prefix {
 pub(crate) struct Values<'a> {
     history: &'a History,
     /// The initial value; `None` for a value that no operation observes.
-    first: Option<u32>,
+    initial_value: Option<u32>,
     has_appends: bool,
     /// The numbers of the observed values in the history, sorted by their text. Position `p` has the symbol `p + 1`.
     observed: Vec<u32>,
@@ -53,9 +53,9 @@ pub(crate) struct Values<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BeforeAppend {
     /// The value does not end with any appended string.
-    Never,
+    NotAppended,
     /// The value was formed by appending the given string to the given value.
-    By(u32, Symbol),
+    Unique(u32, Symbol),
     /// There are several possibilities.
     Ambiguous,
 }
@@ -63,7 +63,7 @@ pub(crate) enum BeforeAppend {
 impl<'a> Values<'a> {
     pub(crate) fn new(
         history: &'a History,
-        first: Option<u32>,
+        initial_value: Option<u32>,
         observed: impl Iterator<Item = u32>,
         has_appends: bool,
     ) -> Values<'a> {
@@ -76,7 +76,7 @@ impl<'a> Values<'a> {
         let positions = (0..).zip(&observed).map(|(position, number)| (*number, position)).collect();
         let mut values = Values {
             history,
-            first,
+            initial_value,
             has_appends,
             until: vec![0; observed.len()],
             observed,
@@ -156,7 +156,7 @@ impl<'a> Values<'a> {
 
     /// Returns the initial value.
     pub(crate) fn initial(&self) -> Symbol {
-        self.first.map_or(UNOBSERVABLE, |number| self.symbol(number))
+        self.initial_value.map_or(UNOBSERVABLE, |number| self.symbol(number))
     }
 
     /// Returns the value after an append.
@@ -204,7 +204,7 @@ impl<'a> Values<'a> {
             return *cached;
         }
         let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
-        let mut result = BeforeAppend::Never;
+        let mut result = BeforeAppend::NotAppended;
         if from < to {
             let text = self.text(from).get(..length).unwrap_or("");
             let ends = self.append_lengths.iter().filter_map(|size| {
@@ -213,10 +213,10 @@ impl<'a> Values<'a> {
             });
             let ends: Vec<(usize, u32)> = ends.collect();
             result = match ends[..] {
-                [] => BeforeAppend::Never,
+                [] => BeforeAppend::NotAppended,
                 [(start, number)] => {
                     let range = self.range(0, self.len(), 0, &text[..start]);
-                    BeforeAppend::By(number, self.prefix_symbol(range, start))
+                    BeforeAppend::Unique(number, self.prefix_symbol(range, start))
                 }
                 _ => BeforeAppend::Ambiguous,
             };

@@ -43,16 +43,16 @@ pub(super) enum ZoneVerdict {
 pub(super) struct Zones {
     /// For each value, the round in which it was assigned a cluster, and that cluster's index. There is one round per
     /// key.
-    clusters_of: Vec<(u32, u32)>,
+    cluster_by_value: Vec<(u32, u32)>,
     round: u32,
     clusters: Vec<Cluster>,
-    forward: Vec<(u64, u64, u32)>,
+    forward_zones: Vec<(u64, u64, u32)>,
 }
 
 impl Zones {
     /// Returns the cluster of a value.
     fn cluster(&mut self, value: u32) -> &mut Cluster {
-        let (round, number) = &mut self.clusters_of[value as usize];
+        let (round, number) = &mut self.cluster_by_value[value as usize];
         if *round != self.round {
             *round = self.round;
             *number = u32::try_from(self.clusters.len()).expect("operation indexes fit in 32 bits");
@@ -71,7 +71,7 @@ impl Zones {
 
     /// Judges the operations of one key.
     pub(super) fn judge(&mut self, history: &History, operations: &[KeyOperation]) -> ZoneVerdict {
-        self.clusters_of.resize(history.value_count(), (0, 0));
+        self.cluster_by_value.resize(history.value_count(), (0, 0));
         self.round += 1;
         self.clusters.clear();
         // The initial value exists before all operations.
@@ -81,8 +81,8 @@ impl Zones {
                 return ZoneVerdict::Inapplicable;
             }
         }
-        if let Some(clash) = self.find_get_before_put() {
-            return ZoneVerdict::Violation(clash);
+        if let Some(conflict) = self.find_get_before_put() {
+            return ZoneVerdict::Violation(conflict);
         }
         self.find_overlap().map_or(ZoneVerdict::Linearizable, ZoneVerdict::Violation)
     }
@@ -119,18 +119,18 @@ impl Zones {
 
     /// Finds two clusters, each of which would have to end before the other begins.
     fn find_overlap(&mut self) -> Option<Vec<u32>> {
-        self.forward.clear();
+        self.forward_zones.clear();
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
             let (from, to) = (cluster.first_return.0, cluster.last_invocation.0);
             if from < to {
-                self.forward.push((from, to, number));
+                self.forward_zones.push((from, to, number));
             }
         }
-        self.forward.sort_unstable();
-        let clash = |a: u32, b: u32| Some(self.witnesses(&[a, b]));
-        for pair in self.forward.windows(2) {
+        self.forward_zones.sort_unstable();
+        let conflict = |a: u32, b: u32| Some(self.witnesses(&[a, b]));
+        for pair in self.forward_zones.windows(2) {
             if pair[1].0 < pair[0].1 {
-                return clash(pair[0].2, pair[1].2);
+                return conflict(pair[0].2, pair[1].2);
             }
         }
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
@@ -142,13 +142,13 @@ impl Zones {
             }
             // The forward zones do not overlap, so of those that start before this zone, the last to start is also the
             // last to end.
-            let before = self.forward.partition_point(|(from, _, _)| *from < last);
-            let zone = before.checked_sub(1).map(|index| self.forward[index]);
+            let before = self.forward_zones.partition_point(|(from, _, _)| *from < last);
+            let zone = before.checked_sub(1).map(|index| self.forward_zones[index]);
             if let Some((_, to, other)) = zone
                 && first < to
                 && other != number
             {
-                return clash(other, number);
+                return conflict(other, number);
             }
         }
         None

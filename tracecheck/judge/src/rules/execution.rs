@@ -2,7 +2,7 @@
 
 use super::replay::{Entry, ExpectedOutcome, Replay};
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use crate::wording::{contrast, ellipsize};
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest};
@@ -22,7 +22,7 @@ from a snapshot.
 Common bugs: no table of executed operations, or a single entry for all clients; snapshots without the table;
 recomputing the result for a duplicate; a state machine that uses the clock or random numbers.",
     example: include_str!("examples/K5.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::Apply,
         Action::Executed,
         Action::StoreExecuted,
@@ -85,14 +85,14 @@ fn check_apply_order(
                 ),
                 format!("{server} should have executed the operation that Raft applied at index {index}."),
             );
-            Some(failure.shown_by(at, "applied"))
+            Some(failure.with_witness(at, "applied"))
         }
         Some((applied, _, at)) if applied < index => {
             let failure = Failure::new(
                 format!("{server} executed entry {index} before entry {applied}."),
                 format!("{server} should have executed entry {applied} first."),
             );
-            Some(failure.shown_by(at, format!("applied but not executed: entry {applied}")))
+            Some(failure.with_witness(at, format!("applied but not executed: entry {applied}")))
         }
         _ if progress.overflowed => None,
         _ => Some(Failure::new(
@@ -129,7 +129,7 @@ impl Execution<'_> {
             ),
             format!("{server} should have executed {} there: all services execute the same log.", entry.op),
         );
-        Some(failure.shown_by(entry.at, "executed first"))
+        Some(failure.with_witness(entry.at, "executed first"))
     }
 
     /// Reports a wrong result.
@@ -162,7 +162,7 @@ impl Execution<'_> {
             // The write is known to have taken effect again only if a swap that failed the first time now succeeds, or
             // if a later result reveals it.
             let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
-            return Some(failure.shown_by_all(first).with_data_loss(has_effect));
+            return Some(failure.with_witnesses(first).with_data_loss(has_effect));
         }
         if let Some(repeated_at) = replay.find_reexecuted_write(index - 1, call, outcome) {
             let consequence = format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
@@ -171,8 +171,8 @@ impl Execution<'_> {
         let message = format!("{action}, but the correct result at that point in the log is {expected}.");
         let failure = Failure::new(message, format!("{server} should have returned {expected}."));
         // A result of the wrong type, such as "ok" instead of a value, does not show the value of the key.
-        let shows_state = matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. });
-        Some(failure.with_data_loss(shows_state))
+        let reveals_state = matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. });
+        Some(failure.with_data_loss(reveals_state))
     }
 }
 
@@ -194,7 +194,7 @@ fn repeated_write_failure(
 ) -> Failure {
     let op = write.op;
     let call = format_call(&write.call);
-    let newer = replay.entry(write.first).map(|entry| entry.op).filter(|newer| *newer != op);
+    let newer_op = replay.entry(write.first).map(|entry| entry.op).filter(|newer_op| *newer_op != op);
     let first = replay.first_execution(op).filter(|(first, _)| *first != repeated_at);
     let restored =
         restored.filter(|(upto, _)| first.is_some_and(|(first, _)| (first..repeated_at).contains(upto)));
@@ -214,9 +214,9 @@ fn repeated_write_failure(
              {consequence}."
         ),
     };
-    let expected = match newer {
-        Some(newer) if restored.is_none() => format!(
-            "{server} should have changed nothing at entry {repeated_at}: it had already executed {newer}, a newer \
+    let expected = match newer_op {
+        Some(newer_op) if restored.is_none() => format!(
+            "{server} should have changed nothing at entry {repeated_at}: it had already executed {newer_op}, a newer \
              operation from the same client."
         ),
         _ => format!(
@@ -225,8 +225,8 @@ fn repeated_write_failure(
         ),
     };
     // Whatever overwrote the client's session was executed in between.
-    let between = first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..repeated_at);
-    let others = between.filter_map(|index| replay.entry(index)).filter(|entry| entry.op != op);
+    let gap_indexes = first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..repeated_at);
+    let others = gap_indexes.filter_map(|index| replay.entry(index)).filter(|entry| entry.op != op);
     let suspect =
         others.max_by_key(|entry| (entry.op.client_id == op.client_id, !entry.call.is_get())).map(|entry| {
             let client =
@@ -234,9 +234,9 @@ fn repeated_write_failure(
             (entry.at, format!("in between: `{}` from {client}", format_call(&entry.call)))
         });
     Failure::new(message, expected)
-        .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
-        .shown_by_all(suspect)
-        .shown_by(write.at, format!("{op} is executed again"))
+        .with_witnesses(first.map(|(_, at)| (at, format!("{op} is first executed"))))
+        .with_witnesses(suspect)
+        .with_witness(write.at, format!("{op} is executed again"))
 }
 
 impl Executions {
@@ -250,9 +250,9 @@ impl Executions {
         if failure.is_none() && self.replay.entry(index).is_none() {
             // A service executes its entries in order, so nothing lies between two consecutive executions. Before its
             // first execution, only the commits can show that nothing is missing.
-            let adjacent = done > 0 || cx.has_scripted();
+            let can_skip_gap = done > 0 || cx.has_scripted_server();
             let is_known = self.replay.catch_up_to(cx, index.saturating_sub(1))
-                || (adjacent && self.replay.catch_up_to(cx, done));
+                || (can_skip_gap && self.replay.catch_up_to(cx, done));
             if !is_known || self.replay.upto() >= index {
                 return tally
                     .unknown(|| format!("the trace does not show what was executed before entry {index}"));
@@ -272,7 +272,7 @@ impl Executions {
         report(
             cx,
             execution.server,
-            failure.map(|failure| failure.shown_by(execution.at, "executed")),
+            failure.map(|failure| failure.with_witness(execution.at, "executed")),
             tally,
         );
     }
@@ -292,7 +292,9 @@ impl Executions {
         let Some(invoked) = cx.clients.invocation(op) else { return };
         let call = &invoked.call;
         // Without execution records, there is nothing to compare against.
-        if !self.has_service || self.replay.has_held(call.key(), value) || !self.replay.catch_up_to(cx, done)
+        if !self.has_service
+            || self.replay.ever_had_value(call.key(), value)
+            || !self.replay.catch_up_to(cx, done)
         {
             return;
         }
@@ -318,7 +320,7 @@ impl Executions {
                 ),
             ),
         };
-        report(cx, server, Some(failure.shown_by(at, "the response")), tally);
+        report(cx, server, Some(failure.with_witness(at, "the response")), tally);
     }
 
     /// Judges a snapshot that a service created. Its data must match the state after the entry at the snapshot's index.
@@ -338,7 +340,7 @@ impl Executions {
         let failure = (self.replay.digest(index) != digest).then(|| {
             let candidates = [done, index + 1, index.saturating_sub(1)];
             let actual_index = candidates.into_iter().find(|other| *other <= done && self.replay.digest(*other) == digest);
-            let holds = match actual_index {
+            let contents_text = match actual_index {
                 Some(other) => format!("but it contains the state after entry {other}"),
                 None if digest == state_digest(&BTreeMap::new()) => {
                     "but restoring it yields no keys".to_owned()
@@ -354,8 +356,8 @@ impl Executions {
                 }
                 None => format!("Restoring the snapshot should yield the state after entry {index}."),
             };
-            Failure::new(format!("{server} created a snapshot with index {index}, {holds}."), expected)
-                .shown_by(at, format!("a snapshot with index {index}"))
+            Failure::new(format!("{server} created a snapshot with index {index}, {contents_text}."), expected)
+                .with_witness(at, format!("a snapshot with index {index}"))
         });
         report(cx, server, failure, tally);
     }
@@ -386,7 +388,7 @@ impl Executions {
                 ),
                 format!("The snapshot should contain exactly the state after entry {index}."),
             );
-            failure.shown_by(at, "restored")
+            failure.with_witness(at, "restored")
         });
         report(cx, server, failure, tally);
     }
@@ -408,7 +410,7 @@ fn report(cx: &Context, server: Server, failure: Option<Failure>, tally: &mut Ta
 
 impl Rule for Executions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let at = record.at;
         let progress = self.servers.get_mut(server);
         if progress.inc != at.inc {
@@ -431,7 +433,7 @@ impl Rule for Executions {
                 progress.last_executed = *index;
                 let failure = check_apply_order(cx, progress, server, (*index, *operation));
                 self.replay.skip(cx, *index);
-                report(cx, server, failure.map(|failure| failure.shown_by(at, "executed")), tally);
+                report(cx, server, failure.map(|failure| failure.with_witness(at, "executed")), tally);
             }
             Event::GetResult { op, outcome: KvOutcome::Value { value } } => {
                 self.judge_read(cx, server, *op, value, at, tally);

@@ -13,9 +13,9 @@ use tracecheck_schema::{Event, Index, KvCall, KvKind, KvOutcome, Node, Op, Recor
 /// The writes that have been invoked but have not succeeded yet. The map is never iterated.
 #[derive(Default)]
 pub(super) struct FailedWrites {
-    open: FxHashMap<Op, Write>,
+    open_writes: FxHashMap<Op, Write>,
     /// The number of records seen.
-    now: u64,
+    record_count: u64,
 }
 
 /// The position of a record in the input, and its stamp.
@@ -29,7 +29,7 @@ struct Write {
     /// The requests for this write, from the client and from forwarding servers.
     requests: Vec<SentRequest>,
     /// The servers that were the coordinator when a request for this write arrived.
-    coordinated: Vec<Node>,
+    coordinators: Vec<Node>,
     /// The outcomes other than success that nodes reported.
     reports: Vec<OutcomeReport>,
 }
@@ -55,33 +55,33 @@ struct OutcomeReport {
 impl FailedWrites {
     /// Processes a record. Flags an operation as soon as it has both taken effect and been reported as failed.
     pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
-        self.now += 1;
+        self.record_count += 1;
         let reporter = record.at.node;
-        let at = (self.now, record.at);
+        let at = (self.record_count, record.at);
         let op = op_of(&record.event)?;
         if let Event::Invoke { call, .. } = &record.event {
             if !call.is_get() {
                 let call = KvCall::clone(call);
-                self.open.insert(
+                self.open_writes.insert(
                     op,
-                    Write { call, executed: None, requests: vec![], coordinated: vec![], reports: vec![] },
+                    Write { call, executed: None, requests: vec![], coordinators: vec![], reports: vec![] },
                 );
             }
             return None;
         }
-        let write = self.open.get_mut(&op)?;
+        let write = self.open_writes.get_mut(&op)?;
         let state = reporter.server().and_then(|server| cx.server(server)?.state);
         if state.is_some_and(|(state, _)| state.role == Role::Leader) {
-            write.coordinated.push(reporter);
+            write.coordinators.push(reporter);
         }
         let requests = &mut write.requests;
         match &record.event {
             Event::Return { outcome, .. } if *outcome != (KvOutcome::Failed {}) => {
-                self.open.remove(&op);
+                self.open_writes.remove(&op);
                 return None;
             }
             Event::Return { .. } | Event::PutResult { .. } => {
-                let coordinated = write.coordinated.contains(&reporter);
+                let coordinated = write.coordinators.contains(&reporter);
                 let outcome = match &record.event {
                     Event::PutResult { outcome, .. } => outcome,
                     _ => &KvOutcome::Failed {},
@@ -162,7 +162,7 @@ impl Write {
         let mut witnesses = vec![(report.at, "\"failed\""), (executed, "executed nevertheless")];
         witnesses.extend(request.map(|request| (request.at, "the request")));
         sort_short(&mut witnesses);
-        Some(failure.shown_by_all(witnesses.into_iter().map(|((_, at), note)| (at, note))))
+        Some(failure.with_witnesses(witnesses.into_iter().map(|((_, at), note)| (at, note))))
     }
 
     /// Returns a request whose outcome the sender could not have known when it reported the failure.

@@ -1,7 +1,7 @@
 //! An operation keeps its number (K7).
 
 use crate::context::{Context, LastOperation, is_client, is_from_real_cluster, op_of};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use raftlab_types::sorted::SortedMap;
 use std::fmt::Display;
 use tracecheck_schema::{Action, Event, KvCall, KvKind, Node, Op, Record, Stamp};
@@ -21,7 +21,7 @@ the same key and values. A client sends requests only for its current operation.
 Common bugs: assigning the number when building the request, so that every retry gets a new one; sending a
 request after its operation has returned; recording an event for an operation that was never invoked.",
     example: include_str!("examples/K7.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::Invoke,
         Action::Return,
         Action::PutRecvd,
@@ -55,7 +55,7 @@ impl OperationIds {
                 format!("{node} recorded the Invoke of {op}, which belongs to another client."),
                 format!("Operations invoked on {node} should contain its own client number."),
             );
-            return tally.fail(failure.shown_by(at, "another client's operation"));
+            return tally.fail(failure.with_witness(at, "another client's operation"));
         }
         match self.last.insert(op.client_id, (op, at)) {
             Some((last, invoked_at)) if last >= op => {
@@ -66,8 +66,8 @@ impl OperationIds {
                 };
                 let expected = format!("The new operation should have a higher number than {last}.");
                 let failure =
-                    Failure::new(message, expected).shown_by(invoked_at, format!("{last} is invoked"));
-                tally.fail(failure.shown_by(at, "the next Invoke"));
+                    Failure::new(message, expected).with_witness(invoked_at, format!("{last} is invoked"));
+                tally.fail(failure.with_witness(at, "the next Invoke"));
             }
             _ => tally.met(),
         }
@@ -86,7 +86,7 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
     if work.as_ref().is_some_and(is_in_progress) {
         return tally.met();
     }
-    let expected_silence =
+    let expected_message =
         |op: Op| format!("{node} should not have sent anything more for {op} after the operation returned.");
     let failure = match work {
         None => Failure::new(
@@ -99,7 +99,7 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
             } else {
                 format!("{node} {action} {op}, but {last}, its last operation, had already returned.")
             };
-            Failure::new(message, expected_silence(last)).shown_by(returned, "returned")
+            Failure::new(message, expected_message(last)).with_witness(returned, "returned")
         }
         Some(LastOperation { op: now, invoked_at, .. }) => Failure::new(
             format!("{node} {action} {op} while its current operation was {now}."),
@@ -107,10 +107,10 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
                 "{node} should have used the number {now}: a retry reuses the original operation number."
             ),
         )
-        .shown_by(invoked_at, format!("{now} is invoked")),
+        .with_witness(invoked_at, format!("{now} is invoked")),
     };
-    let failure = failure.shown_by(at, format!("the record for {op}"));
-    tally.fail_unless_missing(cx.missing_from(node), format_args!("the Invoke of {op}"), failure);
+    let failure = failure.with_witness(at, format!("the record for {op}"));
+    tally.fail_unless_missing(cx.describe_missing_from(node), format_args!("the Invoke of {op}"), failure);
 }
 
 /// Judges an operation that a server or message refers to: it must have been invoked on its client.
@@ -121,11 +121,11 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
         // A scripted peer can refer to any operation, and other servers will pass it on. Programs that use a real
         // cluster are not required to write a trace.
         let is_untraced = is_from_real_cluster(record) && cx.clients.last_operation(op.client_id).is_none();
-        if cx.has_scripted() || is_untraced {
+        if cx.has_scripted_server() || is_untraced {
             return;
         }
         let client = Node::Client(op.client_id);
-        if cx.lost_tails && cx.missing_from(client).is_none() {
+        if cx.lost_tails && cx.describe_missing_from(client).is_none() {
             return tally.unknown(|| {
                 format!("{client} may have lost records, possibly including the Invoke of {op}")
             });
@@ -137,9 +137,9 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
                 "{node} should have copied the client and operation number from a request that it received."
             ),
         );
-        let failure = failure.shown_by(at, format!("names {op}"));
+        let failure = failure.with_witness(at, format!("names {op}"));
         return tally.fail_unless_missing(
-            cx.missing_from(client),
+            cx.describe_missing_from(client),
             format_args!("the Invoke of {op}"),
             failure,
         );
@@ -149,7 +149,8 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
             format!("{node} executed {op} as `{call}`, but the client had sent `{}`.", invoked.call),
             format!("{node} should have executed `{}`.", invoked.call),
         );
-        return tally.fail(failure.shown_by(invoked.at, "the operation is invoked").shown_by(at, "executed"));
+        return tally
+            .fail(failure.with_witness(invoked.at, "the operation is invoked").with_witness(at, "executed"));
     }
     tally.met();
 }

@@ -3,7 +3,7 @@
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use crate::wording::join_and;
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ committed at one index. A joint configuration needs majorities of both sets, so 
 The same is true if the sets differ by only one server.
 Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
     example: include_str!("examples/M1.jsonl"),
-    wants: Wants::Only(&[Action::ConfigEntry]),
+    filter: RecordFilter::Only(&[Action::ConfigEntry]),
     make: || Box::new(SafeTransitions),
 };
 
@@ -41,7 +41,7 @@ struct AppendedConfiguration<'a> {
 }
 
 fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<AppendedConfiguration<'a>> {
-    let leader = cx.judged(record)?;
+    let leader = cx.judged_server(record)?;
     let Event::ConfigEntry { index, entry_term, ref voters, ref voters_outgoing, ref learners } =
         record.event
     else {
@@ -54,7 +54,7 @@ fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<Append
     match log.at(index) {
         EntryLookup::Entry(slot) if slot.term == entry_term && !cx.members.replaced_entry() => return None,
         EntryLookup::Covered | EntryLookup::Unknown => return None,
-        EntryLookup::Entry(_) | EntryLookup::Beyond => {}
+        EntryLookup::Entry(_) | EntryLookup::PastEnd => {}
     }
     let new = Configuration::from_sets(voters, voters_outgoing, learners);
     let (before, old) = cx.members.configuration_of(leader);
@@ -99,8 +99,8 @@ impl Rule for SafeTransitions {
                 "It should have used a joint configuration first, which needs majorities of both sets.",
             )
         };
-        let failure = failure.shown_by(record.at, format!("entry {index}: the voters are {to}"));
-        tally.fail_unless_missing(cx.missing_from(server), "a configuration", failure);
+        let failure = failure.with_witness(record.at, format!("entry {index}: the voters are {to}"));
+        tally.fail_unless_missing(cx.describe_missing_from(server), "a configuration", failure);
     }
 }
 
@@ -118,7 +118,7 @@ its log, and no server without that entry can win an election.
 Common bugs: comparing the last change with the lastApplied of an earlier term; checking only the first of the
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
-    wants: Wants::Only(&[Action::ConfigEntry]),
+    filter: RecordFilter::Only(&[Action::ConfigEntry]),
     make: || Box::new(OneChangeAtATime),
 };
 
@@ -155,9 +155,9 @@ impl Rule for OneChangeAtATime {
         };
         let note = format!("entry {index} changes the configuration; the commit index is {committed}");
         tally.fail_unless_missing(
-            cx.missing_from(server),
+            cx.describe_missing_from(server),
             "a configuration",
-            failure.shown_by(record.at, note),
+            failure.with_witness(record.at, note),
         );
     }
 }
@@ -175,7 +175,7 @@ different majorities than all other servers.
 Common bugs: applying configurations when they are committed, like commands; not reverting to the previous
 configuration when its entry is replaced.",
     example: include_str!("examples/M3.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::ServerStart,
         Action::ConfigChange,
         Action::Recv,
@@ -198,12 +198,12 @@ struct ReportedConfiguration {
     /// The index of the configuration that it last used correctly; 0 for the initial one.
     index: u64,
     /// Whether it has completed a step. Until then, it is not required to report anything.
-    stepped: bool,
+    has_completed_step: bool,
 }
 
 impl Rule for UsesLatestConfiguration {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let reported = self.servers.get_mut(server);
         if cx.now.opens {
             *reported = ReportedConfiguration::default();
@@ -216,7 +216,7 @@ impl Rule for UsesLatestConfiguration {
                 true
             }
             // A new step is starting, so the configuration written by the previous step must be in use by now.
-            _ if !std::mem::replace(&mut reported.stepped, true) => return,
+            _ if !std::mem::replace(&mut reported.has_completed_step, true) => return,
             _ => false,
         };
         if !cx.members.ever_changed() {
@@ -270,7 +270,7 @@ impl Rule for UsesLatestConfiguration {
             ),
             expected,
         );
-        let failure = failure.shown_by_all(
+        let failure = failure.with_witnesses(
             reported
                 .last
                 .iter()
@@ -279,9 +279,9 @@ impl Rule for UsesLatestConfiguration {
         );
         let note = if is_config_change { "the configuration it is now using" } else { "the next step" };
         tally.fail_unless_missing(
-            cx.missing_from(server),
+            cx.describe_missing_from(server),
             "a configuration",
-            failure.shown_by(record.at, note),
+            failure.with_witness(record.at, note),
         );
     }
 }
@@ -300,7 +300,7 @@ for the second time may already have all of them.
 Common bugs: promoting after a fixed time; requiring only a certain fraction of the leader's log, which means
 little if the log has ten million entries.",
     example: include_str!("examples/M4.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::ConfigEntry,
         Action::AppendConfirm,
         Action::SnapshotInstalled,
@@ -334,17 +334,18 @@ struct LogEnd {
 impl LogEnd {
     /// Whether the server had this leader's entries up to `index`. `now` is the server's current log.
     fn matches_leader(&self, leader: &Log, now: Option<&Log>, index: Index) -> bool {
-        let same = match leader.at(self.index) {
+        let is_same_entry = match leader.at(self.index) {
             EntryLookup::Entry(slot) => self.term.is_none_or(|term| term == slot.term),
             EntryLookup::Covered | EntryLookup::Unknown => true,
-            EntryLookup::Beyond => false,
+            EntryLookup::PastEnd => false,
         };
         // The two logs may match up to `index` and differ after it.
-        same || now.is_some_and(|now| match now.at(index) {
-            EntryLookup::Entry(slot) => leader.term_at(index).is_none_or(|term| term == slot.term),
-            EntryLookup::Covered | EntryLookup::Unknown => true,
-            EntryLookup::Beyond => false,
-        })
+        is_same_entry
+            || now.is_some_and(|now| match now.at(index) {
+                EntryLookup::Entry(slot) => leader.term_at(index).is_none_or(|term| term == slot.term),
+                EntryLookup::Covered | EntryLookup::Unknown => true,
+                EntryLookup::PastEnd => false,
+            })
     }
 }
 
@@ -432,8 +433,10 @@ impl Rule for LearnersCatchUp {
                 ),
                 format!("{leader} should have waited until {promoted} had entry {before}."),
             );
-            let failure = failure.shown_by_all(longest.map(|longest| (longest.at, format!("has {actual}"))));
-            let failure = failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
+            let failure =
+                failure.with_witnesses(longest.map(|longest| (longest.at, format!("has {actual}"))));
+            let failure =
+                failure.with_witness(record.at, format!("entry {index}: {promoted} becomes a voter"));
             tally.fail_unless_missing(
                 cx.missing(),
                 format_args!("an acknowledgement from {promoted}"),

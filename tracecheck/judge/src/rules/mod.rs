@@ -97,13 +97,13 @@ impl UnknownRule {
     /// Returns the IDs of the most similar rules, best first.
     pub fn nearest(&self) -> Vec<&'static str> {
         let upper_id = self.id.to_ascii_uppercase();
-        let mut nearby = Vec::new();
+        let mut similar_ids = Vec::new();
         for distance in 0..=1 {
             let ids = rules().iter().map(|info| info.id);
-            nearby.extend(ids.filter(|id| strsim::damerau_levenshtein(&upper_id, id) == distance));
+            similar_ids.extend(ids.filter(|id| strsim::damerau_levenshtein(&upper_id, id) == distance));
         }
-        nearby.truncate(4);
-        nearby
+        similar_ids.truncate(4);
+        similar_ids
     }
 
     fn hint(&self) -> String {

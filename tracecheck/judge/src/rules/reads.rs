@@ -130,7 +130,7 @@ impl Reads {
     ) -> Option<UnsafeRead> {
         let position = |server: Server| Some((server, cx.order.first_after(invoked_at, server.into())?));
         let invoked = InvokePositions(cx.servers_seen().filter_map(position).collect());
-        let mut nearest: Option<(u32, UnsafeRead)> = None;
+        let mut closest_attempt: Option<(u32, UnsafeRead)> = None;
         for coordinator in cx.servers_seen() {
             let Some(history) = self.servers.get(coordinator) else { continue };
             let seen = cx.order.seen(at, coordinator.into());
@@ -140,12 +140,12 @@ impl Reads {
             for point in history.points[..count].iter().rev().take_while(|point| point.position >= first) {
                 let (conditions, unsafe_read) =
                     history.judge(cx, coordinator, point, &invoked, (server, seen))?;
-                if nearest.as_ref().is_none_or(|(best, _)| *best < conditions) {
-                    nearest = Some((conditions, unsafe_read));
+                if closest_attempt.as_ref().is_none_or(|(best, _)| *best < conditions) {
+                    closest_attempt = Some((conditions, unsafe_read));
                 }
             }
         }
-        let none = || UnsafeRead::Violation {
+        let no_quorum_violation = || UnsafeRead::Violation {
             reason: "but no entry containing this operation was committed, and no quorum had confirmed the \
                 coordinator's leadership since the get was invoked"
                 .to_owned(),
@@ -155,7 +155,7 @@ impl Reads {
                  after the get was committed as a log entry."
             ),
         };
-        Some(nearest.map_or_else(none, |(_, unsafe_read)| unsafe_read))
+        Some(closest_attempt.map_or_else(no_quorum_violation, |(_, unsafe_read)| unsafe_read))
     }
 }
 
@@ -183,11 +183,11 @@ impl Coordinator {
         invoked: &InvokePositions,
         (server, seen): (Server, u64),
     ) -> Option<(u32, UnsafeRead)> {
-        let unmet = |condition: u32, reason: String, note: &'static str, expected: String| {
+        let unmet_condition = |condition: u32, reason: String, note: &'static str, expected: String| {
             Some((condition, UnsafeRead::Violation { reason, witness: Some((point.at, note)), expected }))
         };
         if let Some((reason, expected)) = explain_unconfirmed(cx, me, point, invoked) {
-            return unmet(1, reason, "treats its leadership as confirmed", expected);
+            return unmet_condition(1, reason, "treats its leadership as confirmed", expected);
         }
         let own_commit = self
             .first_own_commits
@@ -201,7 +201,7 @@ impl Coordinator {
                  committed.",
                 point.term
             );
-            return unmet(2, reason, "confirms the read too early", expected);
+            return unmet_condition(2, reason, "confirms the read too early", expected);
         };
         let first = invoked.position(me).unwrap_or(0);
         let before = self.commits.partition_point(|(position, _)| *position < first);
@@ -214,7 +214,7 @@ impl Coordinator {
                 point.index
             );
             let expected = format!("{me} should have confirmed the read up to entry {committed}.");
-            return unmet(3, reason, "confirms the read for an older index", expected);
+            return unmet_condition(3, reason, "confirms the read for an older index", expected);
         }
         match applied_index(cx, server, point.index) {
             Some(applied) if applied >= point.index => None,
@@ -225,7 +225,7 @@ impl Coordinator {
                 );
                 let expected =
                     format!("{server} should have waited until it had applied entry {}.", point.index);
-                unmet(4, reason, "confirms the read up to this index", expected)
+                unmet_condition(4, reason, "confirms the read up to this index", expected)
             }
             None => {
                 let reason =
@@ -244,9 +244,9 @@ fn explain_unconfirmed(
     point: &ReadPoint,
     invoked: &InvokePositions,
 ) -> Option<(String, String)> {
-    let confirms =
+    let is_confirmation =
         |(from, sent): &&(Server, Position)| invoked.position(*from).is_some_and(|first| *sent >= first);
-    let confirmed = || point.replies.iter().filter(confirms).map(|(from, _)| *from);
+    let confirmed = || point.replies.iter().filter(is_confirmation).map(|(from, _)| *from);
     let mut followers = ServerSet::from_slice(&[me]);
     confirmed().for_each(|from| followers.insert(from));
     // A confirmation stays valid if the members change before the response.

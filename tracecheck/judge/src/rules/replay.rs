@@ -139,7 +139,7 @@ impl Replay {
     }
 
     /// Whether a key has ever had this value.
-    pub(super) fn has_held(&self, key: &str, value: &str) -> bool {
+    pub(super) fn ever_had_value(&self, key: &str, value: &str) -> bool {
         value.is_empty() || self.seen_pairs.contains(&pair_digest(key, value))
     }
 
@@ -209,8 +209,9 @@ impl Replay {
         let from = self.checkpoint.0.saturating_add(1);
         let keys = &mut self.checkpoint.1;
         if from <= index {
-            let effective = self.entries.range(from..=index).filter(|(index, entry)| entry.first == **index);
-            effective.for_each(|(_, entry)| drop(perform(keys, &entry.call)));
+            let effective_entries =
+                self.entries.range(from..=index).filter(|(index, entry)| entry.first == **index);
+            effective_entries.for_each(|(_, entry)| drop(perform(keys, &entry.call)));
         }
         self.checkpoint.0 = index;
         let digest = state_digest(&self.checkpoint.1);

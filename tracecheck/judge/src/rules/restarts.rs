@@ -1,7 +1,7 @@
 //! The contents of a disk after a restart (L9).
 
 use crate::context::{Context, Image, OldDisk, PerServer};
-use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{End, Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
 use crate::wording::server_or_none;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State};
 
@@ -20,7 +20,7 @@ So it starts with the term, the vote, the snapshot and the log from its disk, an
 Common bugs: writing the log but not the vote; restoring the log but not the snapshot before it; writing
 appended entries but not truncations.",
     example: include_str!("examples/L9.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::ServerJoining,
@@ -62,8 +62,8 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
     if old == new && (from == other || old.is_empty()) {
         return None;
     }
-    let common = old.iter().zip(new).take_while(|(a, b)| a == b && from == other).count() as Index;
-    let index = from.min(other).saturating_add(common).saturating_add(1);
+    let common_len = old.iter().zip(new).take_while(|(a, b)| a == b && from == other).count() as Index;
+    let index = from.min(other).saturating_add(common_len).saturating_add(1);
     let entry = |image: &Image| match image.log.term_at(index) {
         Some(term) if index <= image.log.last() => format!("entry {index} of term {term}"),
         _ => format!("no entry {index}"),
@@ -74,7 +74,7 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
 /// Checks that a disk could have these contents after a restart: everything up to its last sync, possibly followed by a
 /// prefix of the later writes. If not, returns how the contents differ from the last sync.
 fn compare(old: &OldDisk, restored: &Image) -> Result<(), (String, String)> {
-    let Some(differs) = difference(&old.image, restored) else { return Ok(()) };
+    let Some(description) = difference(&old.image, restored) else { return Ok(()) };
     let mut image = old.image.clone();
     for pending in &old.pending {
         image.apply(&pending.write);
@@ -82,7 +82,7 @@ fn compare(old: &OldDisk, restored: &Image) -> Result<(), (String, String)> {
             return Ok(());
         }
     }
-    Err(differs)
+    Err(description)
 }
 
 impl Restarts {
@@ -104,7 +104,7 @@ impl Restarts {
             });
         }
         if let Err((before, actual)) = compare(old, restored) {
-            if cx.lost_tails && cx.missing_from(server).is_none() {
+            if cx.lost_tails && cx.describe_missing_from(server).is_none() {
                 return tally.unknown(|| {
                     format!("{server} may have lost its last records when it was killed before {start}")
                 });
@@ -114,13 +114,13 @@ impl Restarts {
                 format!("{server} should have restarted with {before}, or with a state that it wrote later."),
             );
             let failure = failure
-                .shown_by_all(old.at.map(|at| (at, "the last known state of its disk")))
-                .shown_by_all(
+                .with_witnesses(old.at.map(|at| (at, "the last known state of its disk")))
+                .with_witnesses(
                     old.pending.iter().map(|write| (write.at, "a write that may have reached the disk")),
                 )
-                .shown_by(at, "the disk after the restart");
+                .with_witness(at, "the disk after the restart");
             return tally.fail_unless_missing(
-                cx.missing_from(server),
+                cx.describe_missing_from(server),
                 format_args!("a write by {server}"),
                 failure,
             );
@@ -149,13 +149,15 @@ impl Restarts {
             format!("{server} should have restored {disk}."),
         );
         let restored = (at != start).then_some((at, "what its disk contained"));
-        tally.fail(failure.shown_by(start, "the state it started with").shown_by_all(restored));
+        tally.fail(failure.with_witness(start, "the state it started with").with_witnesses(restored));
     }
 }
 
 impl Rule for Restarts {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record).filter(|_| cx.real_disks && record.at.inc > 1) else { return };
+        let Some(server) = cx.judged_server(record).filter(|_| cx.real_disks && record.at.inc > 1) else {
+            return;
+        };
         match &record.event {
             Event::ServerStart { .. } => {
                 *self.started.get_mut(server) = Some((record.at, record.state));

@@ -46,7 +46,7 @@ struct Report {
     notes: Vec<String>,
     /// Why the file could not be read completely.
     problem: Option<String>,
-    judged: Option<Judgement>,
+    judgement: Option<Judgement>,
     status: Status,
 }
 
@@ -108,7 +108,7 @@ fn judge(paths: &[String], merge: bool) -> Report {
         paths: paths.to_vec(),
         notes: vec![],
         problem: None,
-        judged: None,
+        judgement: None,
         status: Status::Pass,
     };
     let (header, mut files) = match open(paths, merge) {
@@ -118,7 +118,7 @@ fn judge(paths: &[String], merge: bool) -> Report {
             return report;
         }
     };
-    let mut offline = if merge { Offline::merging(&header) } else { Offline::new(&header) };
+    let mut offline_judge = if merge { Offline::merging(&header) } else { Offline::new(&header) };
     let mut records = 0;
     let mut problem = None;
     let mut last = None;
@@ -127,7 +127,7 @@ fn judge(paths: &[String], merge: bool) -> Report {
             Ok((location, record)) => {
                 let has_ended = matches!(record.event, Event::RunEnd { .. });
                 last = Some((location, record.t_ns)).filter(|_| !has_ended && is_from_real_cluster(&record));
-                offline.push(location, record);
+                offline_judge.push(location, record);
             }
             Err(input_error) => {
                 problem = Some(input_error);
@@ -146,9 +146,9 @@ fn judge(paths: &[String], merge: bool) -> Report {
     if let (true, None, Some((location, t_ns))) = (merge, &problem, last) {
         let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
         let event = Event::RunEnd { records, completed: false };
-        offline.push(location + 1, Record { at, t_ns, event, state: None, cause: None, clock: None });
+        offline_judge.push(location + 1, Record { at, t_ns, event, state: None, cause: None, clock: None });
     }
-    let (verdicts, violations) = offline.finish(problem.is_some());
+    let (verdicts, violations) = offline_judge.finish(problem.is_some());
     report.status = match (verdicts.overall(), &problem) {
         (Overall::Fail, _) => Status::Fail,
         (_, Some((_, status))) => *status,
@@ -158,7 +158,7 @@ fn judge(paths: &[String], merge: bool) -> Report {
     report.notes = std::mem::take(&mut files.notes);
     report.problem = problem.map(|(message, _)| message);
     let witnesses = find_witnesses(paths, merge, &verdicts);
-    report.judged = Some(Judgement { header, records, verdicts, violations, witnesses });
+    report.judgement = Some(Judgement { header, records, verdicts, violations, witnesses });
     report
 }
 
@@ -184,8 +184,8 @@ fn find_witnesses(paths: &[String], merge: bool, verdicts: &Verdicts) -> BTreeMa
 
 /// Prints one line per file.
 fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
-    let first = report.judged.as_ref().and_then(|judged| judged.verdicts.failed().next());
-    let reason = match (first, &report.judged) {
+    let first = report.judgement.as_ref().and_then(|judged| judged.verdicts.failed().next());
+    let reason = match (first, &report.judgement) {
         (Some(violation), _) => format!(": {violation}"),
         (None, Some(judged)) => judged
             .verdicts
@@ -201,7 +201,7 @@ fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
 }
 
 fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
-    let Some(judged) = &report.judged else {
+    let Some(judged) = &report.judgement else {
         return out.line(&format!("{}: {}", report.path, report.status.label()));
     };
     let Header { run, servers, .. } = &judged.header;
@@ -224,8 +224,8 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         if let Verdict::Fail(_) = verdict {
             out.paragraph(&head, text)?;
         } else {
-            let available = out.width.saturating_sub(head.chars().count());
-            out.line(&format!("{head}{}", shorten(text, available)))?;
+            let max_width = out.width.saturating_sub(head.chars().count());
+            out.line(&format!("{head}{}", shorten(text, max_width)))?;
         }
     }
     for violation in judged.verdicts.failed() {
@@ -240,17 +240,17 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
 }
 
 /// Truncates `text` to `available` characters.
-fn shorten(text: &str, available: usize) -> String {
-    if text.chars().count() <= available {
+fn shorten(text: &str, max_width: usize) -> String {
+    if text.chars().count() <= max_width {
         return text.to_owned();
     }
-    let prefix: String = text.chars().take(available.saturating_sub(1)).collect();
+    let prefix: String = text.chars().take(max_width.saturating_sub(1)).collect();
     format!("{}…", prefix.trim_end())
 }
 
 fn as_json(report: &Report) -> serde_json::Value {
     let mut value = json!({ "file": report.path, "overall": report.status.label(), "problem": report.problem, "notes": report.notes });
-    let Some(judged) = &report.judged else { return value };
+    let Some(judged) = &report.judgement else { return value };
     let witness = |witness: &tracecheck::Witness| {
         let location = judged.witnesses.get(&witness.at).map(|(location, _)| report.file_and_line(*location));
         let (file, line) = location.unzip();

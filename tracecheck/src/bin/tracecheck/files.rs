@@ -58,17 +58,17 @@ impl Files {
             let Some(header) = files.open(number as u64, path)? else { continue };
             match &mut merged {
                 None => merged = Some((input::name(path), header)),
-                Some((first, common)) => {
-                    if let Some(field) = header_mismatch(common, &header) {
+                Some((first, first_header)) => {
+                    if let Some(field) = header_mismatch(first_header, &header) {
                         let name = input::name(path);
                         let reason = format!(
                             "{name}: the {field} does not match {first}; only files from the same run can be merged"
                         );
                         return Err((reason, Status::Unreadable));
                     }
-                    let new = header.scripted.iter().filter(|server| !common.scripted.contains(server));
+                    let new = header.scripted.iter().filter(|server| !first_header.scripted.contains(server));
                     let new: Vec<_> = new.copied().collect();
-                    common.scripted.extend(new);
+                    first_header.scripted.extend(new);
                 }
             }
         }
@@ -78,10 +78,10 @@ impl Files {
             file.next = next;
             files.notes.extend(note);
         }
-        let none = || {
+        let no_header_error = || {
             ("none of the files has a complete header, so nothing can be judged".to_owned(), Status::Unknown)
         };
-        Ok((merged.ok_or_else(none)?.1, files))
+        Ok((merged.ok_or_else(no_header_error)?.1, files))
     }
 
     /// Opens a file and reads its header, which may be missing if the process was killed early.
@@ -110,10 +110,10 @@ impl Files {
                 Err(input_error) => Err(input_error),
             });
         }
-        let chosen = (0..self.files.len()).filter(|index| self.is_ready(*index)).min_by_key(|index| {
+        let next_file = (0..self.files.len()).filter(|index| self.is_ready(*index)).min_by_key(|index| {
             self.files[*index].next.as_ref().map_or(u64::MAX, |(_, record)| record.t_ns)
         })?;
-        let file = &mut self.files[chosen];
+        let file = &mut self.files[next_file];
         let (line, record) = file.next.take()?;
         let location = file.number << LINE_BITS | line;
         match read(file, true) {

@@ -159,11 +159,11 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
             (Status::Unknown, "no operation succeeded, so nothing could be tested".to_owned())
         }
         (Verdict::Linearizable { operations, keys, by_zones }, None) => {
-            let keys_word = if keys == 1 { "key" } else { "keys" };
+            let noun = if keys == 1 { "key" } else { "keys" };
             (
                 Status::Pass,
                 format!(
-                    "linearizable: {operations} operations on {keys} {keys_word}, {by_zones} decided by zones"
+                    "linearizable: {operations} operations on {keys} {noun}, {by_zones} decided by zones"
                 ),
             )
         }
@@ -270,11 +270,11 @@ fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::R
         1 => "The operation that cannot be placed".to_owned(),
         count => format!("The {count} operations that cannot be ordered"),
     };
-    let marked = if explanation.needed.contains(&false) { " (>)" } else { "" };
+    let marker = if explanation.needed.contains(&false) { " (>)" } else { "" };
     out.line("")?;
     out.paragraph(
         "",
-        &format!("{subject}{marked} on key {:?}; time runs from left to right:", explanation.key),
+        &format!("{subject}{marker} on key {:?}; time runs from left to right:", explanation.key),
     )?;
     out.text(&explanation.picture(out.width))?;
     out.line("")?;

@@ -50,18 +50,19 @@ struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    fn shows(&mut self, record: &Record) -> bool {
+    fn should_show(&mut self, record: &Record) -> bool {
         let Args { trace, from, to, all, .. } = self.args;
         let selected =
             trace.is_empty() || trace.iter().any(|name| name == record.event.action().trace().name());
-        let in_time = from.is_none_or(|from| record.t_ns >= from) && to.is_none_or(|to| record.t_ns <= to);
-        let involved = match &record.event {
+        let is_in_time_range =
+            from.is_none_or(|from| record.t_ns >= from) && to.is_none_or(|to| record.t_ns <= to);
+        let involved_nodes = match &record.event {
             Event::Cut { from, to } | Event::Heal { from, to } | Event::Lost { from, to, .. } => {
                 self.includes(*from) && self.includes(*to)
             }
             _ => true,
         };
-        if !(selected && in_time && involved) {
+        if !(selected && is_in_time_range && involved_nodes) {
             return false;
         }
         if *all || !self.is_heartbeat(record) {
@@ -88,8 +89,8 @@ impl Filter<'_> {
             // A request with a nonzero previous index also tells the follower which entries are committed.
             Event::AppendEntry { entries, prev_index, .. } => entries.is_empty() && *prev_index == 0,
             Event::AppendConfirm { to, term, match_index } => {
-                let this = (*to, *term, *match_index);
-                self.confirmed.insert(record.at.node, this) == Some(this)
+                let confirmation = (*to, *term, *match_index);
+                self.confirmed.insert(record.at.node, confirmation) == Some(confirmation)
             }
             _ => false,
         }
@@ -114,7 +115,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut text = String::new();
     table.head(&mut text);
     let mut show = |record: &Record, text: &mut String| {
-        if filter.shows(record) {
+        if filter.should_show(record) {
             table.row(record, text);
         }
     };
@@ -123,9 +124,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     while let Some(next) = files.next_record() {
         match next {
             Ok((_, record)) => sequencer.push((), record, |(), record| show(&record, &mut text)),
-            Err((problem, worse)) => {
+            Err((problem, error_status)) => {
                 print_error(&problem);
-                status = worse;
+                status = error_status;
                 break;
             }
         }

@@ -85,9 +85,9 @@ fn format_gap((from, to): Gap) -> String {
 fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let header = &stats.header;
     out.paragraph("", &format!("{name}: run {}, seed {}", header.run.name, header.run.seed))?;
-    let ended = if stats.ended { "" } else { "; the trace has no RunEnd" };
+    let end_note = if stats.ended { "" } else { "; the trace has no RunEnd" };
     let size = format!(
-        "{} records over {}, {} servers{ended}",
+        "{} records over {}, {} servers{end_note}",
         stats.records,
         format_seconds(stats.end_ns),
         header.servers.len()

@@ -14,7 +14,7 @@ use tracecheck::sequence::Sequencer;
 /// A single file, or the per-process files of one run.
 pub(crate) struct Trace<'a> {
     path: &'a str,
-    others: &'a [String],
+    other_paths: &'a [String],
     /// See [`Files`]. Empty until the files have been read.
     pub(crate) notes: RefCell<Vec<String>>,
     /// The contents of standard input, which can be read only once.
@@ -30,9 +30,9 @@ impl<'a> Trace<'a> {
     ///
     /// Panics if `paths` is empty, which the command line prevents.
     pub(crate) fn new(paths: &'a [String]) -> Result<Trace<'a>, InputError> {
-        let (path, others) = paths.split_first().expect("the command line requires a file");
-        let mut trace = Trace { path, others, notes: RefCell::default(), stdin_bytes: None };
-        if path == "-" && others.is_empty() {
+        let (path, other_paths) = paths.split_first().expect("the command line requires a file");
+        let mut trace = Trace { path, other_paths, notes: RefCell::default(), stdin_bytes: None };
+        if path == "-" && other_paths.is_empty() {
             let buffer = trace.stdin_bytes.insert(Vec::new());
             let read = std::io::stdin().read_to_end(buffer);
             read.map_err(|error| (format!("cannot read standard input: {error}"), Status::Unreadable))?;
@@ -46,13 +46,13 @@ impl<'a> Trace<'a> {
 
     /// Opens all files as one run, if there are several.
     fn merged(&self) -> Option<Result<(Header, Files), InputError>> {
-        let paths = || std::iter::once(self.path.to_owned()).chain(self.others.iter().cloned());
-        (!self.others.is_empty()).then(|| Files::merged(&paths().collect::<Vec<_>>()))
+        let paths = || std::iter::once(self.path.to_owned()).chain(self.other_paths.iter().cloned());
+        (!self.other_paths.is_empty()).then(|| Files::merged(&paths().collect::<Vec<_>>()))
     }
 
     /// Creates the judge for these files.
     pub(crate) fn judge(&self, header: &Header) -> Offline {
-        if self.others.is_empty() { Offline::new(header) } else { Offline::merging(header) }
+        if self.other_paths.is_empty() { Offline::new(header) } else { Offline::merging(header) }
     }
 
     fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {
@@ -68,7 +68,7 @@ impl<'a> Trace<'a> {
 
     /// Loads the history if the file is in a third-party format.
     pub(crate) fn history(&self) -> Option<Result<Loaded, InputError>> {
-        if !self.others.is_empty() {
+        if !self.other_paths.is_empty() {
             return None;
         }
         match load(self.input().ok()?, None) {

@@ -66,23 +66,23 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         }
     };
     fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
-    let shown = target.display();
+    let display_path = target.display();
     let verdict = match (verdicts.overall(), verdicts.failed().next()) {
         (_, Some(violation)) if tracecheck::rule(violation.rule.id).is_none() => "the run failed".to_owned(),
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
         (Overall::Pass, None) => "every rule held".to_owned(),
         (_, None) => "some rules could not be judged".to_owned(),
     };
-    out.line(&format!("{shown}: {} events, {verdict}", page.events))?;
-    if let Some(left_out) = omitted_events_note(&page) {
-        out.paragraph("", &left_out)?;
+    out.line(&format!("{display_path}: {} events, {verdict}", page.events))?;
+    if let Some(omitted_note) = omitted_events_note(&page) {
+        out.paragraph("", &omitted_note)?;
     }
     if let Some(cut) = &cut {
         print_error(&format!("{}: {cut}", args.files.join(" + ")));
     }
     if args.open {
         let opened = open::that_detached(&target);
-        opened.with_context(|| format!("cannot start a browser; open {shown} yourself"))?;
+        opened.with_context(|| format!("cannot start a browser; open {display_path} yourself"))?;
     } else {
         out.line("Open it in a browser, or use --open.")?;
     }
@@ -143,9 +143,9 @@ fn omitted_events_note(page: &Page) -> Option<String> {
 }
 
 pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Status> {
-    let for_otlp = args.r#for == ExportFormat::Otlp;
-    let ending = if for_otlp { "otlp.json" } else { "shiviz.log" };
-    let target = output_path(&args.files, args.output.as_deref(), ending)?;
+    let is_otlp = args.r#for == ExportFormat::Otlp;
+    let extension = if is_otlp { "otlp.json" } else { "shiviz.log" };
+    let target = output_path(&args.files, args.output.as_deref(), extension)?;
     let trace = match Trace::new(&args.files).and_then(|trace| trace.header().map(|_| trace)) {
         Ok(trace) => trace,
         Err((problem, status)) => {
@@ -153,7 +153,7 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
             return Ok(status);
         }
     };
-    if for_otlp {
+    if is_otlp {
         return export_spans(&trace, &target, out);
     }
     let mut log = BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
@@ -180,14 +180,14 @@ fn export_spans(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::R
     let read = trace.for_each_in_causal_order(|record| spans.record(&record));
     let (message, count) = spans.finish();
     fs::write(target, message).with_context(|| write_error_message(target))?;
-    let shown = target.display();
-    out.line(&format!("{shown}: {count} spans"))?;
+    let display_path = target.display();
+    out.line(&format!("{display_path}: {count} spans"))?;
     out.paragraph(
         "",
         "Send the file to any tool that accepts OTLP over HTTP, for example a local collector or Jaeger:",
     )?;
     out.line(&format!(
-        "  curl -H 'content-type: application/json' --data-binary @{shown} localhost:4318/v1/traces"
+        "  curl -H 'content-type: application/json' --data-binary @{display_path} localhost:4318/v1/traces"
     ))?;
     Ok(report_truncation(trace, read))
 }
@@ -208,13 +208,14 @@ fn write_error_message(target: &Path) -> String {
 }
 
 /// Returns the output path, refusing to overwrite the trace itself.
-fn output_path(files: &[String], output: Option<&Path>, ending: &str) -> anyhow::Result<PathBuf> {
+fn output_path(files: &[String], output: Option<&Path>, extension: &str) -> anyhow::Result<PathBuf> {
     let file = files.first().map_or("-", String::as_str);
-    let default_path = if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(ending);
+    let default_path =
+        if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(extension);
     let target = output.map_or(default_path, Path::to_owned);
-    let same =
+    let is_same_file =
         |a: &Path, b: &Path| matches!((fs::canonicalize(a), fs::canonicalize(b)), (Ok(a), Ok(b)) if a == b);
-    if let Some(file) = files.iter().find(|file| *file != "-" && same(Path::new(file), &target)) {
+    if let Some(file) = files.iter().find(|file| *file != "-" && is_same_file(Path::new(file), &target)) {
         bail!("{file} is the trace itself and would be overwritten; choose another file with --output");
     }
     Ok(target)

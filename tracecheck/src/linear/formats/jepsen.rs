@@ -34,10 +34,10 @@ pub(super) fn split(line: &str) -> Option<(&str, Type, &str)> {
 /// truncated.
 pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<u64>, LoadError> {
     // Jepsen's other log messages, such as stack traces and results, can span several lines.
-    let mut continues = false;
+    let mut in_log_message = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let is_logged = is_log_line(line);
-        if line.trim().is_empty() || continues && !is_logged {
+        if line.trim().is_empty() || in_log_message && !is_logged {
             continue;
         }
         let is_last = !line.ends_with('\n');
@@ -49,10 +49,10 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
                 let reason = "does not contain :invoke, :ok, :fail or :info; check that this is a Jepsen log";
                 return Err(LoadError::new(number, reason));
             }
-            continues = true;
+            in_log_message = true;
             continue;
         };
-        continues = false;
+        in_log_message = false;
         match parse_event(number, before, kind, after) {
             Ok(event) => event.map_or(Ok(()), |event| on_event(number, event))?,
             Err(_) if is_last => return Ok(Some(number)),

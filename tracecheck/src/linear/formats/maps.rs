@@ -55,21 +55,21 @@ fn json_to_edn(value: Value) -> Edn {
 fn read_events(text: &str, read: ParseFn, on_event: EventSink<'_>) -> Result<Option<u64>, LoadError> {
     let mut parser = Parser::new(text, 0);
     let mut line = 1;
-    let mut counted = 0;
-    let mut around = None;
+    let mut counted_offset = 0;
+    let mut closing_bracket = None;
     loop {
         let skipped = parser.skip();
-        line += text[counted..parser.offset].bytes().filter(|byte| *byte == b'\n').count() as u64;
-        counted = parser.offset;
+        line += text[counted_offset..parser.offset].bytes().filter(|byte| *byte == b'\n').count() as u64;
+        counted_offset = parser.offset;
         skipped.map_err(|error| LoadError::from_edn_error(line, &error))?;
         if parser.rest().is_empty() {
             // The vector's closing bracket is missing.
-            return Ok(around.map(|_| line));
+            return Ok(closing_bracket.map(|_| line));
         }
-        match around {
-            None if parser.eat("[") => around = Some("]"),
-            None if parser.eat("(") => around = Some(")"),
-            Some(close) if parser.eat(close) => around = None,
+        match closing_bracket {
+            None if parser.eat("[") => closing_bracket = Some("]"),
+            None if parser.eat("(") => closing_bracket = Some(")"),
+            Some(close) if parser.eat(close) => closing_bracket = None,
             _ => match read(text, parser.offset) {
                 Ok((value, end)) => {
                     if let Some(event) = Event::from_map(line, &value.untagged())? {

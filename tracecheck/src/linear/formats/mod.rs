@@ -201,11 +201,11 @@ pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadE
 
 /// Normalizes a command-line value to match values in a history: `nil` becomes the empty value, and `[1, 2]` becomes
 /// `[1 2]`.
-pub fn value(typed: &str) -> String {
-    let mut parser = Parser::new(typed, 0);
+pub fn value(input: &str) -> String {
+    let mut parser = Parser::new(input, 0);
     match parser.value() {
         Ok(value) if parser.rest().trim().is_empty() => value.text(),
-        _ => typed.to_owned(),
+        _ => input.to_owned(),
     }
 }
 
@@ -231,12 +231,12 @@ fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> 
     let (_, mut reader) = Reader::open(input)?;
     let mut history = History::new();
     let mut cut = None;
-    let mut ended = false;
+    let mut has_ended = false;
     while let Some(next) = reader.next_record() {
         match next {
             Ok((line, record)) => {
                 let line = line + skipped;
-                ended |= matches!(record.event, Recorded::RunEnd { .. });
+                has_ended |= matches!(record.event, Recorded::RunEnd { .. });
                 history
                     .observe(&record.event, line)
                     .map_err(|error| LoadError::from_history_error(line, &error))?;
@@ -248,7 +248,7 @@ fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> 
             Err(error) => return Err(error.into()),
         }
     }
-    if cut.is_none() && !ended {
+    if cut.is_none() && !has_ended {
         cut = Some("the trace has no RunEnd, so the run may have continued".to_owned());
     }
     if history.is_empty() && cut.is_none() {

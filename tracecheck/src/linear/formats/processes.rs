@@ -12,9 +12,9 @@ const REGISTER: &str = "register";
 
 /// Properties of the history that depend on all events.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(super) struct HistoryProperties {
     /// The highest process number. Named processes get higher numbers.
-    highest: Option<u64>,
+    max_process: Option<u64>,
     /// The number of invoked operations. `pairs` counts those whose value has the form `[key value]`.
     invoked: u64,
     pairs: u64,
@@ -31,9 +31,9 @@ pub(super) struct Survey {
     first_untimed: Option<u64>,
 }
 
-impl Survey {
+impl HistoryProperties {
     pub(super) fn add(&mut self, line: u64, event: &Event) {
-        self.highest = self.highest.max(event.process.parse().ok());
+        self.max_process = self.max_process.max(event.process.parse().ok());
         match (event.time, self.latest) {
             (None, _) => _ = self.first_untimed.get_or_insert(line),
             (Some(time), Some((latest, earlier))) if time < latest => {
@@ -62,14 +62,14 @@ impl Survey {
     /// Whether the times contradict the order of the lines, so that the events must be sorted by time.
     pub(super) fn needs_sorting(&self) -> Result<bool, LoadError> {
         match (self.first_out_of_order, self.first_untimed) {
-            (Some((line, earlier)), Some(untimed)) => {
+            (Some((line, earlier)), Some(untimed_line)) => {
                 let problem = format!(
-                    "has an earlier :time than line {earlier}, but line {untimed} has no :time; add a :time to \
+                    "has an earlier :time than line {earlier}, but line {untimed_line} has no :time; add a :time to \
                      every line, or remove them all and sort the lines"
                 );
                 Err(LoadError::new(line, problem))
             }
-            (backwards, _) => Ok(backwards.is_some()),
+            (out_of_order, _) => Ok(out_of_order.is_some()),
         }
     }
 
@@ -81,7 +81,7 @@ impl Survey {
                      is unknown";
                 Err(LoadError::new(line, problem))
             }
-            alone => Ok(self.has_keys && alone.is_none()),
+            unpaired => Ok(self.has_keys && unpaired.is_none()),
         }
     }
 }
@@ -102,10 +102,10 @@ pub(super) struct Processes {
     pub(super) history: History,
     /// The process names, keyed by their assigned numbers.
     pub(super) names: BTreeMap<u64, String>,
-    numbers: BTreeMap<String, u64>,
+    process_numbers: BTreeMap<String, u64>,
     next: u64,
     independent: bool,
-    waiting: BTreeMap<u64, PendingOperation>,
+    pending: BTreeMap<u64, PendingOperation>,
     count: u64,
     /// The time of the last event, if events are sorted by time.
     now: Option<i128>,
@@ -116,22 +116,22 @@ impl Processes {
     pub(super) fn read(
         events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
     ) -> Result<(Processes, Option<u64>, bool), LoadError> {
-        let mut survey = Survey::default();
+        let mut properties = HistoryProperties::default();
         let cut = events(&mut |line, event| {
-            survey.add(line, &event);
+            properties.add(line, &event);
             Ok(())
         })?;
         let mut processes = Processes {
             history: History::new(),
             names: BTreeMap::new(),
-            numbers: BTreeMap::new(),
-            next: survey.highest.map_or(1, |highest| highest.saturating_add(1)),
-            independent: survey.is_independent()?,
-            waiting: BTreeMap::new(),
+            process_numbers: BTreeMap::new(),
+            next: properties.max_process.map_or(1, |highest| highest.saturating_add(1)),
+            independent: properties.is_independent()?,
+            pending: BTreeMap::new(),
             count: 0,
             now: None,
         };
-        let is_disordered = survey.needs_sorting()?;
+        let is_disordered = properties.needs_sorting()?;
         if is_disordered {
             let mut sorted = Vec::new();
             events(&mut |line, event| {
@@ -157,7 +157,7 @@ impl Processes {
         if let Ok(number) = name.parse() {
             return number;
         }
-        *self.numbers.entry(name.to_owned()).or_insert_with(|| {
+        *self.process_numbers.entry(name.to_owned()).or_insert_with(|| {
             self.next += 1;
             self.names.insert(self.next - 1, name.to_owned());
             self.next - 1
@@ -182,7 +182,7 @@ impl Processes {
             let call = parse_call(line, &function, key.clone(), value)?;
             self.count += 1;
             let waiting = PendingOperation { function, key, number: self.count };
-            if self.waiting.insert(process, waiting).is_some() {
+            if self.pending.insert(process, waiting).is_some() {
                 let problem = format!(
                     "invokes an operation on process {name}, whose previous operation is still pending"
                 );
@@ -191,7 +191,7 @@ impl Processes {
             let added = self.history.invoke(process, self.count, &call, line);
             return added.map_err(|error| LoadError::from_history_error(line, &error));
         }
-        let Some(invocation) = self.waiting.remove(&process) else {
+        let Some(invocation) = self.pending.remove(&process) else {
             let problem = format!(
                 "completes an operation on process {name}, which has no pending operation; check whether lines were \
                  removed"

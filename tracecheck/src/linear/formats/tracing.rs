@@ -90,11 +90,11 @@ pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), Load
             Err(error) => return Err(error),
         }
     }
-    if order.broken {
+    if order.is_out_of_order {
         // If one event happened before another, none of its clock entries exceeds the other's, so neither does its sum.
         entries.sort_by_key(|entry: &Entry| (entry.moment.clock.values().sum::<u64>(), entry.line));
     }
-    let mut causality = Causality { moments: BTreeMap::new(), sorted: order.broken };
+    let mut causality = Causality { moments: BTreeMap::new(), sorted: order.is_out_of_order };
     let mut clients = Clients::default();
     for entry in entries {
         if clients.add(&entry)? {
@@ -109,16 +109,18 @@ pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), Load
 struct OrderChecker {
     /// The highest counter of each tracer in any clock so far.
     highest_counters: BTreeMap<String, u64>,
-    broken: bool,
+    is_out_of_order: bool,
 }
 
 impl OrderChecker {
     fn add(&mut self, moment: &Moment) {
-        self.broken |=
-            self.highest_counters.get(&moment.tracer).is_some_and(|highest| *highest >= moment.own_counter());
+        self.is_out_of_order |= self
+            .highest_counters
+            .get(&moment.tracer)
+            .is_some_and(|highest_counter| *highest_counter >= moment.own_counter());
         for (tracer, count) in &moment.clock {
-            let highest = self.highest_counters.entry(tracer.clone()).or_insert(0);
-            *highest = (*highest).max(*count);
+            let highest_counter = self.highest_counters.entry(tracer.clone()).or_insert(0);
+            *highest_counter = (*highest_counter).max(*count);
         }
     }
 }
@@ -202,9 +204,9 @@ fn is_error(body: &Map<String, Value>) -> bool {
 #[derive(Default)]
 struct Clients {
     history: History,
-    numbers: BTreeMap<String, u64>,
+    client_numbers: BTreeMap<String, u64>,
     /// The pending operations, by tracer and operation.
-    waiting: BTreeMap<(String, String), (Action, u64)>,
+    pending: BTreeMap<(String, String), (Action, u64)>,
     count: u64,
 }
 
@@ -214,11 +216,11 @@ impl Clients {
         let Entry { line, moment, action, operation, body } = entry;
         let fail = |problem: &str| LoadError::new(*line, problem);
         let tracer = moment.tracer.clone();
-        let next = self.numbers.len() as u64 + 1;
+        let next = self.client_numbers.len() as u64 + 1;
         let pending_key = (tracer.clone(), operation.clone());
         if *action == Action::Result {
             // A server's response is recorded by the server's tracer, not the client's.
-            let Some((invocation, number)) = self.waiting.remove(&pending_key) else { return Ok(false) };
+            let Some((invocation, number)) = self.pending.remove(&pending_key) else { return Ok(false) };
             let outcome = match invocation {
                 // The client received an error, so it is unknown what the servers did.
                 _ if is_error(body) => KvOutcome::Unknown {},
@@ -229,7 +231,7 @@ impl Clients {
                 }
                 _ => KvOutcome::Done {},
             };
-            let client = self.numbers.get(&tracer).copied().unwrap_or(next);
+            let client = self.client_numbers.get(&tracer).copied().unwrap_or(next);
             let added = self.history.complete(client, number, &outcome, *line);
             return added.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error));
         }
@@ -241,9 +243,9 @@ impl Clients {
             Action::Delete => KvCall::Delete { key },
             Action::Get | Action::Result => KvCall::Get { key },
         };
-        let client = *self.numbers.entry(tracer).or_insert(next);
+        let client = *self.client_numbers.entry(tracer).or_insert(next);
         self.count += 1;
-        if self.waiting.insert(pending_key, (*action, self.count)).is_some() {
+        if self.pending.insert(pending_key, (*action, self.count)).is_some() {
             return Err(fail("starts an operation with the same tracer and OpId as a pending operation"));
         }
         let added = self.history.invoke(client, self.count, &call, *line);

@@ -24,7 +24,7 @@ impl World {
             {
                 add_successor(&|world| {
                     world.pods.get_mut(server).expect("the pod exists").disk = Some(volume.disk);
-                    world.started.insert(pod.image);
+                    world.started_images.insert(pod.image);
                 });
             }
         }

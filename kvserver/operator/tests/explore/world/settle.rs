@@ -27,13 +27,13 @@ impl World {
     fn after_next_step(&self) -> Option<World> {
         let step = plan(&Observed { cluster: self.query_servers(), ..self.observe() }, &self.desired());
         let mut next = self.clone();
-        next.act(&step, &self.step_basis(&step));
+        next.apply_step(&step, &self.step_basis(&step));
         if next != *self {
             return Some(next);
         }
         // Kubernetes refuses an object until the operator can do nothing else.
         if self.refused_object.is_some() || !self.refused.is_empty() && !self.spec.is_oversized {
-            self.check_others_run();
+            self.check_other_members_running();
             return Some(World { refused_object: None, refused: Default::default(), ..next });
         }
         match step {
@@ -57,7 +57,7 @@ impl World {
     }
 
     /// Checks that a refusal holds back no other member.
-    fn check_others_run(&self) {
+    fn check_other_members_running(&self) {
         for voter in self.voters.iter().filter(|voter| self.volumes.contains_key(voter)) {
             let is_refused = self.refused.contains(voter) || self.refused_object == Some(Object::Pod(*voter));
             assert!(is_refused || self.pods.contains_key(voter), "{voter} was not started: {self:#?}");

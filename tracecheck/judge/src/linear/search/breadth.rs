@@ -16,15 +16,15 @@ struct Level<const W: usize> {
 pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
     let first = match advance(timeline, start::<W>(timeline), drop) {
         Arrival::Goal => return Outcome::Found(None),
-        Arrival::At(first) => first,
+        Arrival::AtReturn(first) => first,
     };
     let mut moves = Moves::new(timeline);
     let mut candidates = Vec::new();
     let mut levels: SortedMap<u32, Level<W>> = SortedMap::default();
     add(&mut levels, timeline.closed, first);
-    let mut furthest = first.level;
+    let mut max_level = first.level;
     while let Some((number, mut level)) = levels.pop_first() {
-        furthest = number;
+        max_level = number;
         let mut next = 0;
         while let Some(at) = level.queue.get(next).copied() {
             next += 1;
@@ -41,17 +41,17 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
                 let Some(to) = apply(timeline, &at, *step, drop) else { continue };
                 match advance(timeline, to, drop) {
                     Arrival::Goal => return Outcome::Found(None),
-                    Arrival::At(to) if to.level == number => {
+                    Arrival::AtReturn(to) if to.level == number => {
                         if level.seen.insert(&to) {
                             level.queue.push(to);
                         }
                     }
-                    Arrival::At(to) => add(&mut levels, timeline.closed, to),
+                    Arrival::AtReturn(to) => add(&mut levels, timeline.closed, to),
                 }
             }
         }
     }
-    Outcome::NoOrder(None, timeline.returning(furthest))
+    Outcome::NoOrder(None, timeline.returning_operation(max_level))
 }
 
 fn add<const W: usize>(levels: &mut SortedMap<u32, Level<W>>, closed: u32, at: Configuration<W>) {

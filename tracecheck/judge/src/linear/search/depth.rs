@@ -7,7 +7,7 @@ use super::timeline::Timeline;
 
 /// A configuration and its predecessor.
 struct SearchNode<const W: usize> {
-    at: Configuration<W>,
+    configuration: Configuration<W>,
     parent: u32,
     step: u32,
 }
@@ -17,19 +17,19 @@ const ROOT: u32 = u32::MAX;
 pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
     let first = match advance(timeline, start::<W>(timeline), drop) {
         Arrival::Goal => return Outcome::Found(Some(replay::<W>(timeline, &[]))),
-        Arrival::At(first) => first,
+        Arrival::AtReturn(first) => first,
     };
     let mut seen = VisitedSet::new(timeline.closed);
     seen.insert(&first);
     let mut moves = Moves::new(timeline);
     let mut candidates = Vec::new();
     let mut stack = vec![0_u32];
-    let mut nodes = vec![SearchNode { at: first, parent: ROOT, step: ROOT }];
-    let mut furthest = 0;
+    let mut nodes = vec![SearchNode { configuration: first, parent: ROOT, step: ROOT }];
+    let mut deepest_node = 0;
     while let Some(current) = stack.pop() {
-        let at = nodes[current as usize].at;
-        if at.level > nodes[furthest as usize].at.level {
-            furthest = current;
+        let at = nodes[current as usize].configuration;
+        if at.level > nodes[deepest_node as usize].configuration.level {
+            deepest_node = current;
         }
         moves.candidates(timeline, &at, &mut candidates);
         let Some(left) = steps.checked_sub(1 + candidates.len() as u64) else {
@@ -45,19 +45,19 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
                     path.push(*step);
                     return Outcome::Found(Some(replay::<W>(timeline, &path)));
                 }
-                Arrival::At(to) => {
+                Arrival::AtReturn(to) => {
                     if seen.insert(&to) {
                         let index = nodes.len() as u32;
-                        nodes.push(SearchNode { at: to, parent: current, step: *step });
+                        nodes.push(SearchNode { configuration: to, parent: current, step: *step });
                         stack.push(index);
                     }
                 }
             }
         }
     }
-    let path = path_to(&nodes, furthest);
-    let stuck = timeline.returning(nodes[furthest as usize].at.level);
-    Outcome::NoOrder(Some(replay::<W>(timeline, &path)), stuck)
+    let path = path_to(&nodes, deepest_node);
+    let stuck_operation = timeline.returning_operation(nodes[deepest_node as usize].configuration.level);
+    Outcome::NoOrder(Some(replay::<W>(timeline, &path)), stuck_operation)
 }
 
 /// Returns the steps that were chosen on the path to a node.
@@ -79,7 +79,7 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
     let mut order = Vec::new();
     let mut arrival = advance(timeline, start::<W>(timeline), |step| order.push(step));
     for step in path {
-        let Arrival::At(at) = arrival else { break };
+        let Arrival::AtReturn(at) = arrival else { break };
         let Some(to) = apply(timeline, &at, *step, |step| order.push(step)) else { break };
         arrival = advance(timeline, to, |step| order.push(step));
     }

@@ -54,7 +54,7 @@ pub(crate) fn search(problem: Problem<'_>, strategy: Strategy, steps: &mut u64) 
         0..=64 => search_with_mask::<1>(timeline, strategy, steps),
         65..=256 => search_with_mask::<4>(timeline, strategy, steps),
         257..=MAX_PENDING => search_with_mask::<64>(timeline, strategy, steps),
-        wider => Outcome::TooWide(wider),
+        width => Outcome::TooWide(width),
     }
 }
 
@@ -66,7 +66,7 @@ fn search_with_mask<const W: usize>(
     let mut share = match strategy {
         Strategy::Depth => return depth::search::<W>(&mut timeline, steps),
         Strategy::Breadth => return breadth::search::<W>(&mut timeline, steps),
-        Strategy::Both(extra) => extra.saturating_add(2 * timeline.problem.steps.len() as u64),
+        Strategy::Both(extra_steps) => extra_steps.saturating_add(2 * timeline.problem.steps.len() as u64),
     };
     // With many pending operations, breadth-first search can exhaust its budget on a single return where depth-first
     // search quickly finds a path. On other histories, depth-first search is hopeless, so the two alternate, with a

@@ -17,7 +17,7 @@ pub(super) enum Arrival<const W: usize> {
     /// The remaining operations can always be ordered.
     Goal,
     /// At a return whose operation has not taken effect yet.
-    At(Configuration<W>),
+    AtReturn(Configuration<W>),
 }
 
 /// Generates the steps to try. Its buffers are reused across configurations.
@@ -78,8 +78,8 @@ pub(super) fn advance<const W: usize>(
     mut note: impl FnMut(u32),
 ) -> Arrival<W> {
     loop {
-        let Some(returning) = timeline.order.get(at.level as usize) else { return Arrival::Goal };
-        let time = timeline.step(*returning).returned;
+        let Some(returning_step) = timeline.order.get(at.level as usize) else { return Arrival::Goal };
+        let time = timeline.step(*returning_step).returned;
         at.state = value_at(timeline, at.state, time);
         let free = at.state == UNOBSERVABLE && !timeline.problem.has_failed_cas;
         let mut waiting = time < timeline.upcoming.last_observer;
@@ -105,9 +105,9 @@ pub(super) fn advance<const W: usize>(
         if !waiting {
             return Arrival::Goal;
         }
-        let slot = timeline.slots[*returning as usize];
+        let slot = timeline.slots[*returning_step as usize];
         if !at.mask.contains(slot) {
-            return Arrival::At(at);
+            return Arrival::AtReturn(at);
         }
         at.mask.clear(slot);
         at.level += 1;
@@ -216,11 +216,12 @@ fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) 
         return false;
     }
     let (from, to) = timeline.problem.values.extensions(at.state);
-    let within = |low: u32, high: u32| from <= low && high < to;
-    let is_reachable = timeline.upcoming.positions_later(time).is_none_or(|(low, high)| within(low, high));
+    let is_in_range = |low: u32, high: u32| from <= low && high < to;
+    let is_reachable =
+        timeline.upcoming.positions_later(time).is_none_or(|(low, high)| is_in_range(low, high));
     let pending = remaining(timeline, at).all(|(effect, _)| match effect {
         Effect::Read(symbol) => {
-            timeline.problem.values.position(symbol).is_none_or(|position| within(position, position))
+            timeline.problem.values.position(symbol).is_none_or(|position| is_in_range(position, position))
         }
         _ => true,
     });
@@ -260,8 +261,8 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
     needed.into_iter().any(|mut symbol| {
         let mut used: Vec<u32> = Vec::new();
         while !can_be_written(timeline, symbol) {
-            let BeforeAppend::By(text, before) = timeline.problem.values.before_append(symbol) else {
-                return timeline.problem.values.before_append(symbol) == BeforeAppend::Never;
+            let BeforeAppend::Unique(text, before) = timeline.problem.values.before_append(symbol) else {
+                return timeline.problem.values.before_append(symbol) == BeforeAppend::NotAppended;
             };
             used.push(text);
             let count = |list: &[u32]| list.iter().filter(|other| **other == text).count();

@@ -20,7 +20,7 @@ pub(super) struct Timeline<'a> {
     /// The steps that are pending at each level and eventually return, in return order.
     pending: Vec<u32>,
     /// The start of each level in `pending`.
-    starts: Vec<usize>,
+    level_offsets: Vec<usize>,
     /// The steps that never return, in invocation order.
     open: Vec<u32>,
     /// For each level, the number of steps in `open` that were invoked before its return.
@@ -43,7 +43,7 @@ impl<'a> Timeline<'a> {
         for (slot, step) in (closed..).zip(&open) {
             slots[*step as usize] = slot;
         }
-        let (pending, starts) = pending(steps, &order);
+        let (pending, level_offsets) = pending(steps, &order);
         let invoked_before = |step: &u32| {
             let time = steps[*step as usize].returned;
             open.partition_point(|other| steps[*other as usize].invoked < time) as u32
@@ -63,7 +63,7 @@ impl<'a> Timeline<'a> {
             slots,
             closed,
             pending,
-            starts,
+            level_offsets,
             open,
             open_counts,
             classes,
@@ -82,7 +82,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// Returns the history index of the operation that returns at a level.
-    pub(super) fn returning(&self, level: u32) -> u32 {
+    pub(super) fn returning_operation(&self, level: u32) -> u32 {
         self.step(self.order[level as usize]).index
     }
 
@@ -93,7 +93,7 @@ impl<'a> Timeline<'a> {
 
     /// Returns the pending steps that eventually return, starting with the one that returns at this level.
     pub(super) fn pending(&self, level: u32) -> &[u32] {
-        &self.pending[self.starts[level as usize]..self.starts[level as usize + 1]]
+        &self.pending[self.level_offsets[level as usize]..self.level_offsets[level as usize + 1]]
     }
 
     /// Returns the steps that never return and were invoked before this level.
@@ -126,7 +126,7 @@ fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
         (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();
     let returned = |step: u32| steps[step as usize].returned;
     let mut pending = Vec::with_capacity(steps.len() * 2);
-    let mut starts = vec![0];
+    let mut level_offsets = vec![0];
     let mut now: Vec<u32> = Vec::new();
     let mut invoked: usize = 0;
     for step in order {
@@ -137,9 +137,9 @@ fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
             invoked += 1;
         }
         pending.extend_from_slice(&now);
-        starts.push(pending.len());
+        level_offsets.push(pending.len());
         // The first element is the step that returns at this level.
         now.remove(0);
     }
-    (pending, starts)
+    (pending, level_offsets)
 }

@@ -1,7 +1,7 @@
 //! Granting votes (E7) and refusing them (E10).
 
 use crate::context::{Context, VoteRequest};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
 use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
 
@@ -44,7 +44,7 @@ Common bugs: comparing only the lengths; comparing the current term with the ter
 \"more up to date\" instead of \"at least as up to date\", so that no server can win an election while all logs are
 empty.",
     example: include_str!("../examples/E7.jsonl"),
-    wants: Wants::Only(&[Action::VoteConfirm]),
+    filter: RecordFilter::Only(&[Action::VoteConfirm]),
     make: || Box::new(UpToDate),
 };
 
@@ -52,7 +52,7 @@ struct UpToDate;
 
 impl Rule for UpToDate {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(voter) = cx.judged(record) else { return };
+        let Some(voter) = cx.judged_server(record) else { return };
         let Event::VoteConfirm { candidate_server_id: candidate, term, .. } = record.event else { return };
         if candidate == voter {
             return;
@@ -87,8 +87,8 @@ impl Rule for UpToDate {
         };
         let expected = format!("{voter} should have refused to vote for {candidate}: {reason}.");
         let failure = Failure::new(message, expected)
-            .shown_by(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state)))
-            .shown_by(record.at, format!("{voter}'s log {}", describe_log_end(&state)));
+            .with_witness(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state)))
+            .with_witness(record.at, format!("{voter}'s log {}", describe_log_end(&state)));
         tally.fail(failure);
     }
 }
@@ -107,7 +107,7 @@ Common bugs: refusing because votedFor is set, without checking whether it is th
 older term; requiring \"more up to date\" instead of \"at least as up to date\" when comparing logs; refusing
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
-    wants: Wants::Only(&[Action::VoteReject]),
+    filter: RecordFilter::Only(&[Action::VoteReject]),
     make: || Box::new(ValidRefusals),
 };
 
@@ -160,15 +160,15 @@ impl RefusedVote<'_> {
     fn check_other_vote(&self) -> Option<Failure> {
         let mut cast_vote = self.cx.voted_for(self.term, self.voter);
         let restored = self.cx.server(self.voter).and_then(|view| view.restored_vote);
-        let to_other = cast_vote.any(|(to, _)| to != self.candidate)
+        let voted_for_other = cast_vote.any(|(to, _)| to != self.candidate)
             || restored.is_some_and(|(term, to)| term == self.term && to != self.candidate);
-        if to_other {
+        if voted_for_other {
             return None;
         }
         let own_vote = self.cx.voted_for(self.term, self.voter).next();
         let before = self.cx.step(self.voter).before.map(|(state, _)| state);
-        let older = before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
-        let objection = match (own_vote, older) {
+        let stale_vote = before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
+        let objection = match (own_vote, stale_vote) {
             (Some(_), _) => format!("it had voted for {}, the same candidate", self.candidate),
             (None, Some(to)) => {
                 format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
@@ -178,7 +178,7 @@ impl RefusedVote<'_> {
         let failure = self.invalid_reason(format_args!(
             "the recorded reason is a vote for another candidate in that term, but {objection}"
         ));
-        Some(failure.shown_by_all(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
+        Some(failure.with_witnesses(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
     }
 
     fn check_log_behind(&self, (candidate_state, requested_at): (State, Stamp)) -> Option<Failure> {
@@ -194,8 +194,10 @@ impl RefusedVote<'_> {
             describe_log_end(&self.voter_state)
         ));
         Some(
-            failure
-                .shown_by(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state))),
+            failure.with_witness(
+                requested_at,
+                format!("{candidate}'s log {}", describe_log_end(&candidate_state)),
+            ),
         )
     }
 
@@ -218,7 +220,7 @@ impl RefusedVote<'_> {
              {since}",
             self.voter_state.term
         ));
-        Some(failure.shown_by_all(view.timeout.map(|at| (at, "no message from a leader since then"))))
+        Some(failure.with_witnesses(view.timeout.map(|at| (at, "no message from a leader since then"))))
     }
 
     fn check_not_voter(&self) -> Option<Failure> {
@@ -229,7 +231,7 @@ impl RefusedVote<'_> {
 
 impl Rule for ValidRefusals {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(voter) = cx.judged(record) else { return };
+        let Some(voter) = cx.judged_server(record) else { return };
         let Event::VoteReject { candidate_server_id: candidate, term, reason, .. } = record.event else {
             return;
         };
@@ -247,7 +249,7 @@ impl Rule for ValidRefusals {
             Some(RejectReason::NotVoter) => refusal.check_not_voter(),
         };
         let Some(failure) = invalid_reason else { return tally.met() };
-        let failure = failure.shown_by(record.at, "the refusal");
-        tally.fail_unless_missing(cx.missing_from(voter), "the reason for the refusal", failure);
+        let failure = failure.with_witness(record.at, "the refusal");
+        tally.fail_unless_missing(cx.describe_missing_from(voter), "the reason for the refusal", failure);
     }
 }

@@ -1,7 +1,7 @@
 //! Messages from an older term have no effect (E9).
 
 use crate::context::{Context, Step};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
@@ -23,7 +23,7 @@ leader refuses its vote without adopting the candidate's term.
 Common bugs: resetting the timer before checking the term; counting a late vote or a late acknowledgement from
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
-    wants: Wants::Only(&[Action::Recv, Action::Send]),
+    filter: RecordFilter::Only(&[Action::Recv, Action::Send]),
     make: || Box::new(IgnoresStaleMessages::default()),
 };
 
@@ -59,7 +59,7 @@ impl IgnoresStaleMessages {
 impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         self.match_vote_reply(record);
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
         // A granted pre-vote carries the term that the candidate wants to campaign in, which no server has entered yet.
         if *kind == Kind::PreVoteReply {
@@ -80,8 +80,8 @@ impl Rule for IgnoresStaleMessages {
         let mut done = describe_changes(&step, &before, &after);
         // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time; it loses no data.
         let role = if after.role == Role::Leader { after.role } else { before.role };
-        let comparable = State { leader_id: before.leader_id, role, ..after };
-        let loses_data = !describe_changes(&step, &before, &comparable).is_empty();
+        let normalized_state = State { leader_id: before.leader_id, role, ..after };
+        let loses_data = !describe_changes(&step, &before, &normalized_state).is_empty();
         let timers: Vec<String> = armed.iter().map(|timer| timer_name(*timer).to_owned()).collect();
         if !timers.is_empty() {
             done.push(format!("reset its {}", join_and(&timers)));
@@ -106,11 +106,11 @@ impl Rule for IgnoresStaleMessages {
         };
         let failure = Failure::new(message, expected)
             .with_data_loss(loses_data)
-            .shown_by(at, format!("{server} is in term {}", before.term))
-            .shown_by(record.at, format!("a message with term {term}"));
+            .with_witness(at, format!("{server} is in term {}", before.term))
+            .with_witness(record.at, format!("a message with term {term}"));
         // Only the sender's records show which request a vote reply answers.
-        let sender_gap = || cx.missing_from(*from).filter(|_| *kind == Kind::VoteReply);
-        let missing = cx.missing_from(server).or_else(sender_gap);
+        let sender_gap = || cx.describe_missing_from(*from).filter(|_| *kind == Kind::VoteReply);
+        let missing = cx.describe_missing_from(server).or_else(sender_gap);
         tally.fail_unless_missing(missing, format_args!("the reason for the change at {server}"), failure);
     }
 }

@@ -1,7 +1,7 @@
 //! Votes are cast only in reply to requests (E2), and a server votes at most once per term (E3).
 
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
 use crate::wording::candidate_name;
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Record, Server, Stamp, State, Term};
@@ -17,7 +17,7 @@ A vote is a reply. A server that votes in a term for a candidate that has not re
 has not arrived, is not answering the request it claims to be.
 Common bugs: replying with the voter's own term instead of the request's term; counting a pre-vote as a vote.",
     example: include_str!("../examples/E2.jsonl"),
-    wants: Wants::Only(&[Action::VoteConfirm, Action::VoteReject]),
+    filter: RecordFilter::Only(&[Action::VoteConfirm, Action::VoteReject]),
     make: || Box::new(RequestedVotes),
 };
 
@@ -25,7 +25,7 @@ struct RequestedVotes;
 
 impl Rule for RequestedVotes {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(voter) = cx.judged(record) else { return };
+        let Some(voter) = cx.judged_server(record) else { return };
         let (candidate, term) = match record.event {
             Event::VoteConfirm { candidate_server_id, term, .. }
             | Event::VoteReject { candidate_server_id, term, .. } => (candidate_server_id, term),
@@ -50,11 +50,11 @@ impl Rule for RequestedVotes {
             "{voter} should answer only requests that it has received, with the term of the request."
         );
         let failure = Failure::new(message, expected)
-            .shown_by_all(
+            .with_witnesses(
                 request.map(|request| (request.at, format!("a request that {voter} had not received yet"))),
             )
-            .shown_by(record.at, "the reply");
-        let missing = cx.missing_from(candidate).or_else(|| cx.missing_from(voter));
+            .with_witness(record.at, "the reply");
+        let missing = cx.describe_missing_from(candidate).or_else(|| cx.describe_missing_from(voter));
         tally.fail_unless_missing(missing, "the RequestVote", failure);
     }
 }
@@ -73,7 +73,7 @@ Common bugs: ignoring votedFor; clearing votedFor without entering a new term, f
 follower; losing votedFor in a crash (lab 2C). Voting for the same candidate again is correct, because the first
 reply may have been lost.",
     example: include_str!("../examples/E3.jsonl"),
-    wants: Wants::Only(VOTE_EVENTS),
+    filter: RecordFilter::Only(VOTE_EVENTS),
     make: || Box::new(OneVote::default()),
 };
 
@@ -112,7 +112,7 @@ struct OneVote {
 enum VoteEvidence {
     Confirmed,
     OnDisk,
-    Left,
+    Sent,
 }
 
 impl VoteEvidence {
@@ -121,7 +121,7 @@ impl VoteEvidence {
         match self {
             VoteEvidence::Confirmed => format!("{name} vote, for {to}"),
             VoteEvidence::OnDisk => format!("{name} vote, for {to}, on disk"),
-            VoteEvidence::Left => format!("{name} vote, for {to}, is sent"),
+            VoteEvidence::Sent => format!("{name} vote, for {to}, is sent"),
         }
     }
 }
@@ -140,7 +140,7 @@ fn binding_vote(cx: &Context, record: &Record) -> Option<(Server, Term, VoteEvid
             let state = record.state?;
             Some((state.voted_for?, state.term, VoteEvidence::OnDisk))
         }
-        Event::Send { term, votes_for, .. } => Some((votes_for?, term, VoteEvidence::Left)),
+        Event::Send { term, votes_for, .. } => Some((votes_for?, term, VoteEvidence::Sent)),
         _ => None,
     }
 }
@@ -161,7 +161,9 @@ impl OneVote {
                 ),
             );
             return Some(
-                failure.shown_by(at, "its vote").shown_by(record.at, "the same term without the vote"),
+                failure
+                    .with_witness(at, "its vote")
+                    .with_witness(record.at, "the same term without the vote"),
             );
         }
         if let Some(to) = state.voted_for {
@@ -174,7 +176,7 @@ impl OneVote {
 
 impl Rule for OneVote {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if let (Some(server), Some(state)) = (cx.judged(record), record.state)
+        if let (Some(server), Some(state)) = (cx.judged_server(record), record.state)
             && let Some(failure) = self.check_vote_kept(server, state, record)
         {
             return tally.fail(failure);
@@ -186,7 +188,7 @@ impl Rule for OneVote {
             }
             return;
         };
-        let Some(voter) = cx.judged(record) else { return };
+        let Some(voter) = cx.judged_server(record) else { return };
         let last = self.last.get_mut(voter);
         if *last == Some((term, candidate)) {
             return;
@@ -208,8 +210,8 @@ impl Rule for OneVote {
             format!("{voter} should have refused to vote for {candidate}.")
         };
         let failure = Failure::new(message, expected)
-            .shown_by(at, first_evidence.note("first", voter, first))
-            .shown_by(record.at, evidence.note("second", voter, candidate));
+            .with_witness(at, first_evidence.note("first", voter, first))
+            .with_witness(record.at, evidence.note("second", voter, candidate));
         tally.fail(failure);
     }
 }

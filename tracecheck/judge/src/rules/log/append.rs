@@ -1,7 +1,7 @@
 //! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict (L11).
 
 use crate::context::{Context, ReplacedEntries, RequestLookup, Slot, Trigger};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, Term};
 
 pub(crate) const L1: RuleInfo = RuleInfo {
@@ -17,7 +17,7 @@ may be committed without the server knowing it.
 Common bugs: removing the uncommitted entries when becoming the leader; writing a new entry at commitIndex + 1
 instead of after the last entry; handling AppendEntries while still the leader.",
     example: include_str!("../examples/L1.jsonl"),
-    wants: Wants::Only(&[Action::LogWrite]),
+    filter: RecordFilter::Only(&[Action::LogWrite]),
     make: || Box::new(AppendOnly),
 };
 
@@ -41,7 +41,8 @@ pub(super) fn format_range(from: Index, upto: Index) -> String {
 
 impl Rule for AppendOnly {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
+        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged_server(record), &record.event)
+        else {
             return;
         };
         if *from == 0 {
@@ -64,7 +65,7 @@ impl Rule for AppendOnly {
             format!("{server}, the leader of term {}, {verb} {range} of its own log.", state.term),
             format!("{server} should have appended new entries after entry {last}."),
         );
-        tally.fail(failure.shown_by(record.at, format!("{verb} {range}")));
+        tally.fail(failure.with_witness(record.at, format!("{verb} {range}")));
     }
 }
 
@@ -81,7 +82,7 @@ So find the first entry in the request whose term differs from the entry in the 
 there. If no entry differs, truncate nothing, however short the request is.
 A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.",
     example: include_str!("../examples/L11.jsonl"),
-    wants: Wants::Only(&[Action::LogWrite]),
+    filter: RecordFilter::Only(&[Action::LogWrite]),
     make: || Box::new(ReplacesOnConflict),
 };
 
@@ -119,21 +120,23 @@ fn leader_entry(
         },
         // Without the request, the write itself is the only evidence.
         Some((_, RequestLookup::Forgotten | RequestLookup::Unrecorded)) => written,
-        None if cx.missing_from(server).is_some() => LeaderEntry::Undecided,
+        None if cx.describe_missing_from(server).is_some() => LeaderEntry::Undecided,
         None => LeaderEntry::NoRequest,
     }
 }
 
 impl Rule for ReplacesOnConflict {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
+        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged_server(record), &record.event)
+        else {
             return;
         };
         let Some(replaced) = replaced_entries(cx, server, record) else { return };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         // L1 judges a leader's writes, and L10 judges entries replaced by a snapshot.
-        let installs = matches!(cx.step(server).trigger, Trigger::Message { kind: Kind::InstallRequest, .. });
-        if state.role == Role::Leader || installs {
+        let is_install =
+            matches!(cx.step(server).trigger, Trigger::Message { kind: Kind::InstallRequest, .. });
+        if state.role == Role::Leader || is_install {
             return;
         }
         // A server may rewrite all entries in a message, including those that it already has.
@@ -174,6 +177,6 @@ impl Rule for ReplacesOnConflict {
                 the leader's."
             ),
         );
-        tally.fail(failure.shown_by_all(request).shown_by(record.at, format!("{verb} {range}")));
+        tally.fail(failure.with_witnesses(request).with_witness(record.at, format!("{verb} {range}")));
     }
 }

@@ -1,7 +1,7 @@
 //! Committed entries are applied in order, exactly once (L8).
 
 use crate::context::{Context, EntryLookup, PerServer};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
 
@@ -19,7 +19,7 @@ Common bugs: two tasks that apply entries concurrently; applying entries up to t
 to commitIndex; not applying the last committed entry until the next one is committed; setting commitIndex to an
 older leaderCommit.",
     example: include_str!("../examples/L8.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::Recv,
@@ -64,9 +64,9 @@ impl Progress {
     /// Replaces the log with these entries, starting at index `from`.
     fn note_write(&mut self, from: Index, entries: &[EntryId]) {
         drop(self.internal_entries.split_off(&from));
-        let internal = entries.iter().filter(|EntryId(_, _, operation)| *operation == 0);
+        let internal_entries = entries.iter().filter(|EntryId(_, _, operation)| *operation == 0);
         self.internal_entries
-            .extend(internal.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied));
+            .extend(internal_entries.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied));
     }
 
     fn check_commit_index(&mut self, server: Server, record: &Record, tally: &mut Tally) {
@@ -78,8 +78,8 @@ impl Progress {
                     format!("{server} moved its commit index back from {old} to {new}."),
                     format!("{server} should have kept its commit index at {old}."),
                 );
-                let failure = failure.shown_by(at, format!("commit index {old}"));
-                tally.fail(failure.shown_by(record.at, "a lower commit index"));
+                let failure = failure.with_witness(at, format!("commit index {old}"));
+                tally.fail(failure.with_witness(record.at, "a lower commit index"));
             }
             Some((old, _)) if old == new => {}
             _ => self.committed = Some((new, record.at)),
@@ -109,10 +109,10 @@ impl Progress {
             ),
             format!("{server} should have applied all entries up to its commit index, {committed}."),
         );
-        let failure = failure.shown_by(at, format!("commit index {committed}"));
-        let failure = failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
+        let failure = failure.with_witness(at, format!("commit index {committed}"));
+        let failure = failure.with_witness(record.at, format!("entry {index} has not been applied yet"));
         tally.fail_unless_missing(
-            cx.missing_from(server),
+            cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
             failure,
         );
@@ -130,7 +130,7 @@ impl Progress {
         let applied = self.applied;
         let last = self.last;
         let later = self.internal_entries.split_off(&index.saturating_add(1));
-        let internal = std::mem::replace(&mut self.internal_entries, later);
+        let internal_entries = std::mem::replace(&mut self.internal_entries, later);
         (self.applied, self.last, self.heartbeats_waited) = (index.max(applied), Some(record.at), 0);
         let next = applied.saturating_add(1);
         let failure = if index <= applied {
@@ -141,7 +141,9 @@ impl Progress {
                 ),
                 format!("{server} should have continued with entry {next}."),
             )
-        } else if let Some((missed, skipped)) = first_skipped(cx, server, applied, index, &internal) {
+        } else if let Some((missed_index, skipped)) =
+            first_skipped(cx, server, applied, index, &internal_entries)
+        {
             if skipped == EntryLookup::Unknown {
                 return tally.unknown(|| {
                     format!("the trace does not show which entries {server} had before index {index}")
@@ -156,8 +158,8 @@ impl Progress {
                     format!("{server} should have passed the snapshot to its service when it started."),
                 ),
                 _ => Failure::new(
-                    format!("{server} applied entry {index}, but skipped entry {missed}."),
-                    format!("{server} should have applied entry {missed} first."),
+                    format!("{server} applied entry {index}, but skipped entry {missed_index}."),
+                    format!("{server} should have applied entry {missed_index} first."),
                 ),
             }
         } else if index > state.commit_index {
@@ -172,10 +174,10 @@ impl Progress {
             return tally.met();
         };
         let failure = failure
-            .shown_by_all(last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))))
-            .shown_by(record.at, format!("applies entry {index}"));
+            .with_witnesses(last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))))
+            .with_witness(record.at, format!("applies entry {index}"));
         tally.fail_unless_missing(
-            cx.missing_from(server),
+            cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
             failure,
         );
@@ -189,19 +191,20 @@ fn first_skipped(
     server: Server,
     applied: Index,
     index: Index,
-    internal: &BTreeSet<Index>,
+    internal_entries: &BTreeSet<Index>,
 ) -> Option<(Index, EntryLookup)> {
     let log = cx.log(server)?;
     // The search stops at the end of the log, so a huge index costs nothing.
-    let between = (applied.saturating_add(1)..index).filter(|index| !internal.contains(index));
-    between
+    let skipped_indexes =
+        (applied.saturating_add(1)..index).filter(|index| !internal_entries.contains(index));
+    skipped_indexes
         .map(|index| (index, log.at(index)))
         .find(|(_, at)| !matches!(at, EntryLookup::Entry(slot) if slot.operation == 0))
 }
 
 impl Rule for AppliesInOrder {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let progress = self.servers.get_mut(server);
         if cx.now.opens {
             *progress = Progress::default();

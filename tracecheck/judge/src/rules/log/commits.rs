@@ -2,7 +2,7 @@
 
 use crate::context::{Commit, Context, RequestLookup};
 use crate::quorum::ServerSet;
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use crate::wording::join_and;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
 
@@ -20,7 +20,7 @@ an entry that is on a majority. They are committed once a later entry from the l
 Common bugs: not checking the term of the entry; counting replies instead of servers; using the current end of
 the log instead of the index that a reply acknowledged.",
     example: include_str!("../examples/L3.jsonl"),
-    wants: Wants::Only(&[Action::CoordCommit]),
+    filter: RecordFilter::Only(&[Action::CoordCommit]),
     make: || Box::new(LeaderCommits),
 };
 
@@ -60,7 +60,7 @@ fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index
 
 impl Rule for LeaderCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return };
         let has_copy = |voter: &Server| {
             let copy = cx.replica(*voter).and_then(|replica| replica.first_copy(term, index));
@@ -71,7 +71,7 @@ impl Rule for LeaderCommits {
         let Some(shortfall) = cx.members.shortfall(server, &holders) else {
             return tally.met();
         };
-        let need = shortfall.required;
+        let required = shortfall.required;
         let Copies { servers, witnesses, unknown_voter } = find_copies(cx, record.at, server, term, index);
         if let (None, Some(unknown_voter)) = (cx.missing(), unknown_voter) {
             let missing = cx.replica(unknown_voter).map(|replica| replica.durable().log.describe_missing());
@@ -88,23 +88,23 @@ impl Rule for LeaderCommits {
             Failure::new(
                 format!(
                     "{server} committed entry {index} in term {term} when {holders} had it{voter_list}; a quorum \
-                     is {need}."
+                     is {required}."
                 ),
-                format!("{server} should have waited until {need} servers had the entry on disk."),
+                format!("{server} should have waited until {required} servers had the entry on disk."),
             )
         } else {
             Failure::new(
                 format!(
                     "{server} committed entry {index} from the earlier term {entry_term} when {holders} had a later \
-                     entry from its current term {term}{voter_list}; a quorum is {need}."
+                     entry from its current term {term}{voter_list}; a quorum is {required}."
                 ),
                 format!(
-                    "{server} should have waited until {need} servers had a later entry from its current term \
+                    "{server} should have waited until {required} servers had a later entry from its current term \
                      {term}; committing that entry also commits the earlier ones."
                 ),
             )
         };
-        let failure = failure.shown_by_all(witnesses).shown_by(record.at, "committed");
+        let failure = failure.with_witnesses(witnesses).with_witness(record.at, "committed");
         tally.fail_unless_missing(cx.missing(), format_args!("replicas of entry {index}"), failure);
     }
 }
@@ -124,7 +124,7 @@ request has shown that the log matches the leader's.
 A common bug is to use leaderCommit alone, or the minimum of leaderCommit and the last index of the follower's
 own log.",
     example: include_str!("../examples/L4.jsonl"),
-    wants: Wants::Only(&[Action::ServerStart, Action::Restored, Action::ServerCommit]),
+    filter: RecordFilter::Only(&[Action::ServerStart, Action::Restored, Action::ServerCommit]),
     make: || Box::new(FollowerCommits::default()),
 };
 
@@ -150,7 +150,7 @@ impl Rule for FollowerCommits {
             }
             _ => return,
         };
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let commit_record = FollowerCommit { server, term, index, entry_term, at: record.at };
         let earlier = cx.commits.at(index).filter(|commit| cx.order.happens_before(commit.at, record.at));
         let mut other = None;
@@ -164,7 +164,7 @@ impl Rule for FollowerCommits {
             return tally.met();
         }
         // A scripted leader records no commits.
-        if other.is_none() && (cx.has_scripted() || index <= self.precommitted) {
+        if other.is_none() && (cx.has_scripted_server() || index <= self.precommitted) {
             return commit_record.judge_by_message(cx, tally);
         }
         let failure = commit_record.failure(cx, other, cx.commits.at(index).next());
@@ -186,7 +186,7 @@ impl FollowerCommit {
     fn judge_by_message(&self, cx: &Context, tally: &mut Tally) {
         let FollowerCommit { server, term, index, .. } = *self;
         let Some((from, RequestLookup::Request(request))) = cx.current_request(server) else { return };
-        let Some(updates) = cx.replica(server).map(|replica| replica.from_leader) else { return };
+        let Some(updates) = cx.replica(server).map(|replica| replica.leader_updates) else { return };
         if updates.term != term {
             return;
         }
@@ -199,8 +199,8 @@ impl FollowerCommit {
         };
         let message = format!("{server} treated entry {index} as committed, {problem}.");
         let details = format!("entries up to {}, leaderCommit {}", request.last(), request.commit);
-        let failure = Failure::new(message, self.expected(cx)).shown_by(request.at, details);
-        tally.fail(failure.shown_by(self.at, format!("treats entry {index} as committed")));
+        let failure = Failure::new(message, self.expected(cx)).with_witness(request.at, details);
+        tally.fail(failure.with_witness(self.at, format!("treats entry {index} as committed")));
     }
 
     /// Describes the violation. `other` is a different entry that was committed at that index, and `unknown` is a
@@ -233,8 +233,8 @@ impl FollowerCommit {
             }
         };
         Failure::new(message, self.expected(cx))
-            .shown_by_all(other.or(unknown).map(|commit| (commit.at, note)))
-            .shown_by(at, format!("treats entry {index} as committed"))
+            .with_witnesses(other.or(unknown).map(|commit| (commit.at, note)))
+            .with_witness(at, format!("treats entry {index} as committed"))
     }
 
     /// Describes how far the follower may advance its commit index, quoting the numbers from the leader's messages if
@@ -242,7 +242,7 @@ impl FollowerCommit {
     fn expected(&self, cx: &Context) -> String {
         let FollowerCommit { server, term, .. } = *self;
         let updates =
-            cx.replica(server).map(|replica| replica.from_leader).filter(|updates| updates.term == term);
+            cx.replica(server).map(|replica| replica.leader_updates).filter(|updates| updates.term == term);
         match updates {
             Some(updates) => format!(
                 "{server} should have advanced its commit index to {} at most: the minimum of leaderCommit, \

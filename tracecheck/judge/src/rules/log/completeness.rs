@@ -1,7 +1,7 @@
 //! Leader Completeness: a leader has all committed entries (L6).
 
 use crate::context::{Commit, Context, EntryLookup, PerServer};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
 
@@ -19,7 +19,7 @@ in both, and it refuses to vote for a candidate whose log is less up to date (E7
 that an old leader commits after the election, because the replicas existed before the votes.
 If this rule is violated, first look for a violation of E7, L3, D1 or L9 in the same run.",
     example: include_str!("../examples/L6.jsonl"),
-    wants: Wants::Only(&[
+    filter: RecordFilter::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::LogWrite,
@@ -76,8 +76,8 @@ impl LeaderCompleteness {
     fn judge_election(&mut self, cx: &Context, server: Server, term: Term, at: Stamp, tally: &mut Tally) {
         let Some(log) = cx.log(server) else { return };
         let last = log.last();
-        let compared = self.servers.get_mut(server);
-        let start = compared.checked.max(log.snapshot.0).saturating_add(1);
+        let prefix = self.servers.get_mut(server);
+        let start = prefix.checked.max(log.snapshot.0).saturating_add(1);
         let mut is_certain = true;
         for commit in cx.commits.starting_at(start) {
             if commit.term >= term {
@@ -95,9 +95,9 @@ impl LeaderCompleteness {
             }
         }
         if is_certain {
-            compared.checked = cx.commits.last();
+            prefix.checked = cx.commits.last();
         }
-        compared.unchanged_upto = last;
+        prefix.unchanged_upto = last;
         self.elected.get_or_default(term).push(ElectedLeader { server, at, last, unchanged_upto: last });
         // Before the first commit there is nothing to compare.
         if cx.commits.last() > 0 {
@@ -136,11 +136,11 @@ fn report_missing_entry(
     tally: &mut Tally,
 ) {
     let Commit { index, entry_term, .. } = *commit;
-    let actual = match cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(index)) {
+    let actual = match cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(index)) {
         EntryLookup::Entry(slot) if slot.term != entry_term => {
             format!("its entry {index} has term {}", slot.term)
         }
-        EntryLookup::Beyond => format!("its log has no entry {index}"),
+        EntryLookup::PastEnd => format!("its log has no entry {index}"),
         _ => "it has a different operation there".to_owned(),
     };
     let failure = Failure::new(
@@ -158,8 +158,8 @@ fn report_missing_entry(
     let committed = (commit.at, format!("commits entry {index} of term {entry_term}"));
     let elected = (elected, "elected without it".to_owned());
     let (first, last) = if late { (elected, committed) } else { (committed, elected) };
-    let failure = failure.shown_by(first.0, first.1).shown_by(last.0, last.1);
-    tally.fail_unless_missing(cx.missing_from(server), format_args!("a write by {server}"), failure);
+    let failure = failure.with_witness(first.0, first.1).with_witness(last.0, last.1);
+    tally.fail_unless_missing(cx.describe_missing_from(server), format_args!("a write by {server}"), failure);
 }
 
 impl Rule for LeaderCompleteness {

@@ -1,7 +1,7 @@
 //! A follower acknowledges only entries that it has (L2).
 
 use crate::context::{Context, EntryLookup, RequestLookup};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use tracecheck_schema::{Action, Event, Record};
 
 pub(crate) const L2: RuleInfo = RuleInfo {
@@ -18,7 +18,7 @@ prevLogTerm preserves.
 Common bugs: replying with the follower's last index instead of prevLogIndex + the number of entries; skipping
 the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
-    wants: Wants::Only(&[Action::AppendConfirm]),
+    filter: RecordFilter::Only(&[Action::AppendConfirm]),
     make: || Box::new(ValidConfirms),
 };
 
@@ -26,7 +26,7 @@ struct ValidConfirms;
 
 impl Rule for ValidConfirms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let Event::AppendConfirm { to, match_index: matched, .. } = record.event else { return };
         if matched == 0 {
             return;
@@ -43,7 +43,7 @@ impl Rule for ValidConfirms {
         };
         let last = request.last();
         let leader_term = request.term_at(matched);
-        let own_entry = cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(matched));
+        let own_entry = cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
         if cx.real_disks
             && record.state.is_some_and(|state| state.last_index >= matched && state.last_index != end)
@@ -59,7 +59,7 @@ impl Rule for ValidConfirms {
                 .is_some_and(|state| state.last_index == matched && Some(state.last_term) == leader_term);
         let problem = match (leader_term, own_entry) {
             _ if matched > last => format!("but the request that it answered ended at entry {last}"),
-            (_, EntryLookup::Beyond) => format!("but its own log ended at entry {end}"),
+            (_, EntryLookup::PastEnd) => format!("but its own log ended at entry {end}"),
             (Some(leader_term), EntryLookup::Entry(slot)) if slot.term != leader_term && is_late_write => {
                 format!("but had not yet requested the write that replaces its entry of term {}", slot.term)
             }
@@ -83,8 +83,12 @@ impl Rule for ValidConfirms {
         };
         let failure =
             Failure::new(format!("{server} acknowledged entries up to {matched}, {problem}."), expected)
-                .shown_by(request.at, format!("the request, with entries up to {last}"))
-                .shown_by(record.at, format!("acknowledges entries up to {matched}"));
-        tally.fail_unless_missing(cx.missing_from(server), format_args!("a write by {server}"), failure);
+                .with_witness(request.at, format!("the request, with entries up to {last}"))
+                .with_witness(record.at, format!("acknowledges entries up to {matched}"));
+        tally.fail_unless_missing(
+            cx.describe_missing_from(server),
+            format_args!("a write by {server}"),
+            failure,
+        );
     }
 }

@@ -2,7 +2,7 @@
 
 use super::append::format_range;
 use crate::context::{Context, Slot};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
@@ -21,7 +21,7 @@ property.
 Common bugs: appending without checking prevLogIndex and prevLogTerm; keeping a conflicting entry because there
 is already one at that index; changing the term of old entries to the current term.",
     example: include_str!("../examples/L5.jsonl"),
-    wants: Wants::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
+    filter: RecordFilter::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
     make: || Box::new(LogMatching::default()),
 };
 
@@ -35,7 +35,7 @@ struct LogMatching {
 struct KnownEntry {
     operation: u64,
     /// The term of the preceding entry, and the record that first showed it.
-    before: Option<(Term, Stamp)>,
+    predecessor: Option<(Term, Stamp)>,
     at: Stamp,
 }
 
@@ -52,7 +52,7 @@ impl LogMatching {
         let EntryId(index, term, operation) = entry;
         let existing = match self.entries.entry((index, term)) {
             Entry::Vacant(slot) => {
-                slot.insert(KnownEntry { operation, before: before.map(|term| (term, at)), at });
+                slot.insert(KnownEntry { operation, predecessor: before.map(|term| (term, at)), at });
                 return None;
             }
             Entry::Occupied(slot) => slot.into_mut(),
@@ -79,9 +79,9 @@ impl LogMatching {
                     ),
                 )
             };
-            return Some(failure.shown_by(existing.at, "the first record of the entry"));
+            return Some(failure.with_witness(existing.at, "the first record of the entry"));
         }
-        let (first, seen) = *existing.before.get_or_insert((before?, at));
+        let (first, seen) = *existing.predecessor.get_or_insert((before?, at));
         let before = before.filter(|before| *before != first)?;
         let name =
             |term: Term| if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") };
@@ -96,7 +96,7 @@ impl LogMatching {
                 seen.node
             ),
         );
-        Some(failure.shown_by(seen, format!("follows {first}")))
+        Some(failure.with_witness(seen, format!("follows {first}")))
     }
 }
 
@@ -126,12 +126,12 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
     };
     if !entries.is_empty() && !sent(log.after(prev_index)) {
         let windows = log.after(log.base()).windows(entries.len()).zip(log.base() + 1..);
-        let matching = windows.filter(|(slots, _)| sent(slots)).map(|(_, first)| first);
+        let matching_starts = windows.filter(|(slots, _)| sent(slots)).map(|(_, first)| first);
         let first_index = prev_index.saturating_add(1);
-        let first = matching.min_by_key(|first| first.abs_diff(first_index))?;
-        let extra = entries.len() as Index - 1;
-        let own_range = format_range(first, first + extra);
-        let other = format_range(first_index, first_index.saturating_add(extra));
+        let first = matching_starts.min_by_key(|first| first.abs_diff(first_index))?;
+        let last_offset = entries.len() as Index - 1;
+        let own_range = format_range(first, first + last_offset);
+        let other = format_range(first_index, first_index.saturating_add(last_offset));
         return Some(Failure::new(
             format!("{server} sent {to} its {own_range} as {other}."),
             format!(
@@ -154,9 +154,9 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
 
 impl Rule for LogMatching {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         if let Some(failure) = check_prev_entry(cx, server, record) {
-            return tally.fail(failure.shown_by(record.at, "the message"));
+            return tally.fail(failure.with_witness(record.at, "the message"));
         }
         let Some((entries, mut before)) = entries_in(cx, record) else { return };
         if entries.is_empty() {
@@ -165,8 +165,9 @@ impl Rule for LogMatching {
         for entry in entries {
             if let Some(failure) = self.compare(server, *entry, before, record.at) {
                 let EntryId(index, term, _) = *entry;
-                return tally
-                    .fail(failure.shown_by(record.at, format!("a different entry {index} of term {term}")));
+                return tally.fail(
+                    failure.with_witness(record.at, format!("a different entry {index} of term {term}")),
+                );
             }
             before = Some(entry.1);
         }
@@ -186,7 +187,7 @@ there, clients have received results that are no longer valid.
 If this rule is violated, first look for the cause in the same run: a commit without a quorum (L3), a leader
 without a committed entry (L6), or a follower that commits entries that it has not checked (L4).",
     example: include_str!("../examples/L7.jsonl"),
-    wants: Wants::Only(&[Action::Apply, Action::CoordCommit, Action::ServerCommit]),
+    filter: RecordFilter::Only(&[Action::Apply, Action::CoordCommit, Action::ServerCommit]),
     make: || Box::new(StateMachineSafety::default()),
 };
 
@@ -199,7 +200,7 @@ struct StateMachineSafety {
 
 impl Rule for StateMachineSafety {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged(record) else { return };
+        let Some(server) = cx.judged_server(record) else { return };
         let (index, operation, action) = match record.event {
             Event::Apply { index, operation } => (index, operation, "applied"),
             Event::CoordCommit { index, operation, .. } => (index, operation, "committed"),
@@ -230,7 +231,7 @@ impl Rule for StateMachineSafety {
                 format!("{server} should have {action} the same operation as {}.", at.node),
             )
         };
-        let failure = failure.shown_by(at, format!("{first_action} first"));
-        tally.fail(failure.shown_by(record.at, format!("{action}: a different operation")));
+        let failure = failure.with_witness(at, format!("{first_action} first"));
+        tally.fail(failure.with_witness(record.at, format!("{action}: a different operation")));
     }
 }

@@ -84,9 +84,9 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
 
 /// Returns the first repeated write whose second execution alone makes this result correct.
 fn explain_result<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Option<Write<'a>> {
-    let explains_result = |again: &Write<'a>| {
+    let explains_result = |repeat: &Write<'a>| {
         let mut keys = BTreeMap::new();
-        for write in writes.iter().filter(|write| !is_repeated(**write) || write.0 == again.0) {
+        for write in writes.iter().filter(|write| !is_repeated(**write) || write.0 == repeat.0) {
             perform(&mut keys, &write.1.call);
         }
         perform(&mut keys, call) == *answer

@@ -1,10 +1,10 @@
 //! A shard's data survives its moves (G2). The judge executes every write on a copy of its own, and compares.
 
 use super::super::replay::perform;
-use super::{describe_cause, describe_operation, if_outdated, report};
+use super::{describe_cause, describe_operation, expected_if_outdated, report};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Execution, Transition};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use crate::wording::contrast;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ count, because it can be lost at any moment.
 Common bugs: moving the keys without the sessions; a repeated install command that overwrites newer writes;
 deleting the shard before it has been installed; an outdated delete command that destroys a frozen shard.",
     example: include_str!("../examples/G2.jsonl"),
-    wants: Wants::Only(&[Action::ShardState, Action::ShardsRestored]),
+    filter: RecordFilter::Only(&[Action::ShardState, Action::ShardsRestored]),
     make: || Box::new(ShardData::default()),
 };
 
@@ -47,7 +47,7 @@ struct Model {
 
 struct Write {
     /// The digest of the keys before the write.
-    before: u64,
+    digest_before: u64,
     description: String,
     group: GroupId,
     at: Stamp,
@@ -93,8 +93,8 @@ impl Model {
         };
         Some(
             failure
-                .shown_by(earlier.at, "the first execution")
-                .shown_by(operation.at, "the second execution"),
+                .with_witness(earlier.at, "the first execution")
+                .with_witness(operation.at, "the second execution"),
         )
     }
 
@@ -115,7 +115,12 @@ impl Model {
         let description = describe_operation(operation.op, operation.call);
         let digest = state_digest(&self.keys);
         if digest != before {
-            self.writes.push(Write { before, description: description.clone(), group, at: operation.at });
+            self.writes.push(Write {
+                digest_before: before,
+                description: description.clone(),
+                group,
+                at: operation.at,
+            });
         }
         let (actual, expected) = contrast(operation.outcome, &expected_outcome);
         let failure = if *operation.outcome != expected_outcome {
@@ -131,7 +136,7 @@ impl Model {
         } else {
             return None;
         };
-        Some(failure.shown_by(operation.at, "executed"))
+        Some(failure.with_witness(operation.at, "executed"))
     }
 
     /// Judges a shard that changed for any reason other than an operation on it.
@@ -142,7 +147,7 @@ impl Model {
         if after.status == ShardStatus::Serving && after.digest != digest {
             let replaces = change.statuses().0 == ShardStatus::Serving;
             let verb = if replaces { "overwrote" } else { "began to serve" };
-            let lost = self.writes.iter().rfind(|write| write.before == after.digest);
+            let lost = self.writes.iter().rfind(|write| write.digest_before == after.digest);
             let problem = match lost {
                 Some(write) => format!("lacks {}, which {} had executed", write.description, write.group),
                 None => "does not match the writes that were executed on it".to_owned(),
@@ -160,13 +165,13 @@ impl Model {
                 expected,
             );
             let lost = lost.map(|write| (write.at, "this write is lost"));
-            return Some(failure.shown_by_all(lost).shown_by(record.at, "the wrong data"));
+            return Some(failure.with_witnesses(lost).with_witness(record.at, "the wrong data"));
         }
         let was_held = before?.holding.status != ShardStatus::Absent;
         if !was_held || cx.shards.holders(shard).any(|(_, copy)| copy.holding.digest == digest) {
             return None;
         }
-        let expected = if_outdated(cx, record).unwrap_or_else(|| {
+        let expected = expected_if_outdated(cx, record).unwrap_or_else(|| {
             format!(
                 "{group} should keep the shard until the new owner has confirmed its installation: a copy in a message or \
                  in a controller can be lost."
@@ -174,7 +179,7 @@ impl Model {
         });
         let failure =
             Failure::new(format!("{group} deleted the only copy of shard {shard} {cause}."), expected);
-        Some(failure.shown_by(record.at, "no group holds the shard"))
+        Some(failure.with_witness(record.at, "no group holds the shard"))
     }
 }
 

@@ -51,7 +51,7 @@ fn describe_cause(cx: &Context, record: &Record) -> String {
 }
 
 /// If the record was caused by a command for a change that is already complete, says what should have happened.
-fn if_outdated(cx: &Context, record: &Record) -> Option<String> {
+fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
     let (_, group) = cx.shards.member(record)?;
     let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else { return None };
     let stored = cx.shards.layout.as_ref()?;
@@ -78,10 +78,10 @@ fn if_outdated(cx: &Context, record: &Record) -> Option<String> {
 }
 
 /// If the record was caused by a command that the stored layout does not call for, says what should have happened.
-fn if_unexpected(cx: &Context, record: &Record) -> Option<String> {
+fn expected_if_stray(cx: &Context, record: &Record) -> Option<String> {
     let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else { return None };
     let stored = cx.shards.layout.as_ref()?;
-    if_outdated(cx, record).or(Some(if config > stored.layout.latest().number {
+    expected_if_outdated(cx, record).or(Some(if config > stored.layout.latest().number {
         format!("{from} should move shards only after their configuration has been stored, and {config} has not been.")
     } else if from.server().is_none() && from != stored.by {
         format!("{from} should make only the moves of the configuration {config} that {} stored, not of its own.", stored.by)

@@ -3,7 +3,7 @@
 use super::{describe_cause, report};
 use crate::context::Context;
 use crate::context::shards::find;
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use tracecheck_schema::{Action, Event, GroupId, Holding, Index, Record, SHARDS, Server, Shard, Stamp};
 
 pub(crate) const G5: RuleInfo = RuleInfo {
@@ -21,7 +21,7 @@ crashes.
 Common bugs: leaving deleted or frozen shards out of the snapshot; saving a frozen shard as a served one; losing
 the configuration numbers.",
     example: include_str!("../examples/G5.jsonl"),
-    wants: Wants::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
+    filter: RecordFilter::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
     make: || Box::new(Agreement),
 };
 
@@ -40,13 +40,19 @@ struct Difference {
 /// Compares a shard with what the group had after the entry at `index`.
 fn compare(cx: &Context, group: GroupId, index: Index, shard: Shard, actual: Holding) -> Option<Difference> {
     let version = cx.shards.as_of(group, shard, index).filter(|version| version.holding != actual)?;
-    let looks_equal = Holding { digest: actual.digest, ..version.holding } == actual;
-    let actual = if looks_equal { format!("{actual}, but other values") } else { actual.to_string() };
+    let only_digest_differs = Holding { digest: actual.digest, ..version.holding } == actual;
+    let actual = if only_digest_differs { format!("{actual}, but other values") } else { actual.to_string() };
     Some(Difference { shard, actual, expected: version.holding, at: version.at })
 }
 
-fn diverged(cx: &Context, record: &Record, server: Server, index: Index, differs: &Difference) -> Failure {
-    let Difference { shard, actual, expected, at } = differs;
+fn divergence_failure(
+    cx: &Context,
+    record: &Record,
+    server: Server,
+    index: Index,
+    difference: &Difference,
+) -> Failure {
+    let Difference { shard, actual, expected, at } = difference;
     let message = format!(
         "{server} diverged from its group {}: after entry {index}, shard {shard} is {actual} instead of {expected}.",
         describe_cause(cx, record)
@@ -60,9 +66,9 @@ fn diverged(cx: &Context, record: &Record, server: Server, index: Index, differs
         None => "A group's state should depend only on its log.".to_owned(),
     };
     Failure::new(message, expected)
-        .shown_by(*at, "the group's state")
-        .shown_by_all(restored.map(|(_, at)| (at, "the snapshot")))
-        .shown_by(record.at, "a different state")
+        .with_witness(*at, "the group's state")
+        .with_witnesses(restored.map(|(_, at)| (at, "the snapshot")))
+        .with_witness(record.at, "a different state")
 }
 
 impl Rule for Agreement {
@@ -77,10 +83,10 @@ impl Rule for Agreement {
         }
         let (index, shards, verb) = match &record.event {
             Event::ShardState { index, shard, holding } => {
-                let differs = compare(cx, group, *index, *shard, *holding);
+                let difference = compare(cx, group, *index, *shard, *holding);
                 return report(
                     cx,
-                    differs.map(|differs| diverged(cx, record, server, *index, &differs)),
+                    difference.map(|difference| divergence_failure(cx, record, server, *index, &difference)),
                     tally,
                 );
             }
@@ -88,13 +94,13 @@ impl Rule for Agreement {
             Event::ShardsRestored { index, shards } => (*index, shards, "restored"),
             _ => return,
         };
-        let differs = (0..SHARDS).find_map(|shard| compare(cx, group, index, shard, find(shards, shard)));
-        let failure = differs.map(|Difference { shard, actual, expected, at }| {
+        let difference = (0..SHARDS).find_map(|shard| compare(cx, group, index, shard, find(shards, shard)));
+        let failure = difference.map(|Difference { shard, actual, expected, at }| {
             let failure = Failure::new(
                 format!("{server} {verb} a snapshot up to entry {index} in which shard {shard} is {actual}."),
                 format!("The shard should be {expected}, as it was in {group} after that entry."),
             );
-            failure.shown_by(at, "the group's state").shown_by(record.at, "the snapshot")
+            failure.with_witness(at, "the group's state").with_witness(record.at, "the snapshot")
         });
         report(cx, failure, tally);
     }

@@ -1,12 +1,12 @@
 //! Which group may serve a shard (G1), and which group must (G6).
 
-use super::{describe_cause, describe_operation, if_outdated, if_unexpected, layout, report};
+use super::{describe_cause, describe_operation, expected_if_outdated, expected_if_stray, layout, report};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Transition};
-use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
 use tracecheck_schema::{Action, KvOutcome, Layout, Record, ShardStatus, shard_of};
 
-const TRANSITIONS: Wants = Wants::Only(&[Action::ShardState, Action::ShardsRestored]);
+const TRANSITIONS: RecordFilter = RecordFilter::Only(&[Action::ShardState, Action::ShardsRestored]);
 
 pub(crate) const G1: RuleInfo = RuleInfo {
     id: "G1",
@@ -22,7 +22,7 @@ A group serves a shard if it answers gets for its keys. The kit checks this afte
 Common bugs: answering gets from a frozen shard; accepting writes after the copy was taken; executing a delayed
 install command again after the shard has moved on; moving shards before the next configuration is stored.",
     example: include_str!("../examples/G1.jsonl"),
-    wants: TRANSITIONS,
+    filter: TRANSITIONS,
     make: || Box::new(SingleOwner),
 };
 
@@ -32,15 +32,16 @@ struct SingleOwner;
 fn check_start(cx: &Context, record: &Record, change: &Transition, layout: &Layout) -> Option<Failure> {
     let Transition { group, shard, .. } = *change;
     let mut holders = cx.shards.holders(shard);
-    let rival = holders.find(|(other, copy)| *other != group && copy.holding.status == ShardStatus::Serving);
+    let other_owner =
+        holders.find(|(other, copy)| *other != group && copy.holding.status == ShardStatus::Serving);
     let latest = layout.latest();
     let is_assigned = [&layout.current, latest].iter().any(|config| config.owners[shard] == group);
     let description = format!("{group} began to serve shard {shard} {}", describe_cause(cx, record));
-    let failure = match rival {
+    let failure = match other_owner {
         None if is_assigned => return None,
         Some((other, _)) if is_assigned => Failure::new(
             format!("{description}, but {other} is still serving it."),
-            if_outdated(cx, record).unwrap_or_else(|| {
+            expected_if_outdated(cx, record).unwrap_or_else(|| {
                 format!("{other} should have stopped answering gets for the shard first.")
             }),
         ),
@@ -49,13 +50,14 @@ fn check_start(cx: &Context, record: &Record, change: &Transition, layout: &Layo
                 "{description}, but configuration {} assigns the shard to {}.",
                 latest.number, latest.owners[shard]
             ),
-            if_unexpected(cx, record).unwrap_or_else(|| {
+            expected_if_stray(cx, record).unwrap_or_else(|| {
                 format!("{group} should refuse gets for a shard that no stored configuration assigns to it.")
             }),
         ),
     };
-    let rival = rival.map(|(other, copy)| (copy.since, format!("{other} serves it from here on")));
-    Some(failure.shown_by_all(rival).shown_by(record.at, format!("{group} serves it")))
+    let other_owner =
+        other_owner.map(|(other, copy)| (copy.since, format!("{other} serves it from here on")));
+    Some(failure.with_witnesses(other_owner).with_witness(record.at, format!("{group} serves it")))
 }
 
 /// Judges an entry that a group executed while it did not serve the shard.
@@ -79,7 +81,7 @@ fn check_unserved_write(cx: &Context, record: &Record, change: &Transition) -> O
             "{group} should have refused the write without executing it: the shard's owner will never see it."
         ),
     );
-    Some(failure.shown_by(before?.since, "not served from here on").shown_by(record.at, "executed"))
+    Some(failure.with_witness(before?.since, "not served from here on").with_witness(record.at, "executed"))
 }
 
 impl Rule for SingleOwner {
@@ -111,7 +113,7 @@ Common bugs: freezing every shard of a group; moving a shard whose owner does no
 freeze or delete command after the shard has come back; moving shards without having stored the next
 configuration.",
     example: include_str!("../examples/G6.jsonl"),
-    wants: TRANSITIONS,
+    filter: TRANSITIONS,
     make: || Box::new(StaysAvailable),
 };
 
@@ -135,11 +137,12 @@ fn check_owner(cx: &Context, record: &Record, change: &Transition, layout: &Layo
         _ if before.is_none() && is_staying => format!("refuses gets for shard {shard} from the start"),
         _ => return None,
     };
-    let expected = if_unexpected(cx, record).unwrap_or_else(|| format!("{group} should serve the shard."));
+    let expected =
+        expected_if_stray(cx, record).unwrap_or_else(|| format!("{group} should serve the shard."));
     let number = layout.latest().number;
     let message =
         format!("{group} {description}, although configuration {number} assigns the shard to {group}.");
-    Some(Failure::new(message, expected).shown_by(record.at, "unavailable"))
+    Some(Failure::new(message, expected).with_witness(record.at, "unavailable"))
 }
 
 impl Rule for StaysAvailable {
