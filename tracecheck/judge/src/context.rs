@@ -288,7 +288,7 @@ impl Context {
     }
 
     /// Returns the server that wrote this record, if the rules apply to it.
-    pub(crate) fn judged_server(&self, record: &Record) -> Option<Server> {
+    pub(crate) fn judged(&self, record: &Record) -> Option<Server> {
         record.server().filter(|server| self.is_judged(*server))
     }
 

@@ -1,7 +1,7 @@
 //! Judges one run: passes each record to the rules that need it, and turns their reports into verdicts.
 
 use crate::context::Context;
-use crate::rule::{End, RecordFilter, Rule, RuleInfo, Scope, Tally};
+use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
 use crate::rules::{UnknownRule, rules};
 use crate::verdict::{Verdict, Verdicts, Violation};
 use crate::wording::pluralize;
@@ -207,9 +207,9 @@ fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
     let mut rows = vec![Vec::new(); Action::ALL.len()];
     for (index, active) in active.iter().enumerate() {
         let index = u8::try_from(index).expect("there are fewer than 256 rules");
-        let actions = match active.info.filter {
-            RecordFilter::Everything => Action::ALL,
-            RecordFilter::Only(actions) => actions,
+        let actions = match active.info.wants {
+            Wants::Everything => Action::ALL,
+            Wants::Only(actions) => actions,
         };
         for action in actions {
             let row = &mut rows[*action as usize];

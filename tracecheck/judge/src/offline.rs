@@ -1,7 +1,7 @@
 //! Judges a trace from a file, in which causes may come after their effects.
 
 use crate::judge::Judge;
-use crate::rule::{End, RecordFilter, RuleInfo, Witness};
+use crate::rule::{End, RuleInfo, Wants, Witness};
 use crate::sequence::Sequencer;
 use crate::verdict::{Verdict, Verdicts, Violation};
 use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
@@ -23,7 +23,7 @@ static SCENARIO: RuleInfo = RuleInfo {
     source: "the scenario",
     explanation: "",
     example: "",
-    filter: RecordFilter::Only(&[Action::RunFailed]),
+    wants: Wants::Only(&[Action::RunFailed]),
     make: || unreachable!("the trace itself contains the result"),
 };
 

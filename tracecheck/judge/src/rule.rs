@@ -21,7 +21,7 @@ pub struct RuleInfo {
     pub explanation: &'static str,
     /// A short trace, as JSON lines, that violates this rule and no other.
     pub example: &'static str,
-    pub(crate) filter: RecordFilter,
+    pub(crate) wants: Wants,
     pub(crate) make: fn() -> Box<dyn Rule>,
 }
 
@@ -29,16 +29,16 @@ impl RuleInfo {
     /// Describes a rule that is judged outside this crate. `explanation` is a sentence about the events that trigger
     /// it.
     pub const fn custom(id: &'static str, message: &'static str, explanation: &'static str) -> RuleInfo {
-        let filter = RecordFilter::Everything;
+        let wants = Wants::Everything;
         let make = || unreachable!("a custom rule is never in the catalogue");
-        RuleInfo { id, lab: "", sentence: message, source: "", explanation, example: "", filter, make }
+        RuleInfo { id, lab: "", sentence: message, source: "", explanation, example: "", wants, make }
     }
 
     /// Returns the events that the rule judges, or an empty slice if it needs all events.
     pub fn events(&self) -> &'static [Action] {
-        match self.filter {
-            RecordFilter::Everything => &[],
-            RecordFilter::Only(actions) => actions,
+        match self.wants {
+            Wants::Everything => &[],
+            Wants::Only(actions) => actions,
         }
     }
 }
@@ -60,7 +60,7 @@ impl Eq for RuleInfo {}
 
 /// The records that a rule needs.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum RecordFilter {
+pub(crate) enum Wants {
     Everything,
     Only(&'static [Action]),
 }
@@ -197,17 +197,17 @@ impl Failure {
     }
 
     /// Adds a witness record. The record that completes the violation comes last.
-    pub(crate) fn with_witness(mut self, at: Stamp, note: impl Into<String>) -> Failure {
+    pub(crate) fn shown_by(mut self, at: Stamp, note: impl Into<String>) -> Failure {
         self.witnesses.push(Witness { at, note: note.into() });
         self
     }
 
     /// Adds several witnesses, in order.
-    pub(crate) fn with_witnesses<N: Into<String>>(
+    pub(crate) fn shown_by_all<N: Into<String>>(
         self,
         records: impl IntoIterator<Item = (Stamp, N)>,
     ) -> Failure {
-        records.into_iter().fold(self, |failure, (at, note)| failure.with_witness(at, note))
+        records.into_iter().fold(self, |failure, (at, note)| failure.shown_by(at, note))
     }
 }
 

@@ -47,7 +47,7 @@ fn explain(text: &str) -> Explanation {
 }
 
 #[test]
-fn every_contradiction_has_its_own_sentence() {
+fn each_contradiction_has_a_distinct_message() {
     for (text, expected_message, needed) in [
         ("1 g z 1-2", "c1's get of x returned \"z\", a value that no client had written.", 1),
         ("1 g b 1-2; 2 p:b ok 3-4", "c1's get of x returned \"b\" before c2's put of \"b\" was invoked.", 1),

@@ -97,7 +97,7 @@ mod system {
     /// An open folder. Entries are opened relative to it, one path component at a time, so no link is followed.
     pub(in crate::intake) struct Folder(OwnedFd);
 
-    const FOLDER: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
+    const OPEN_FLAGS: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
 
     fn kind(file_type: FileType) -> Kind {
         match file_type {
@@ -115,11 +115,11 @@ mod system {
         }
 
         pub(in crate::intake) fn open(path: &Path) -> io::Result<Folder> {
-            Ok(Folder(openat(CWD, path, FOLDER, Mode::empty())?))
+            Ok(Folder(openat(CWD, path, OPEN_FLAGS, Mode::empty())?))
         }
 
         pub(in crate::intake) fn folder(&self, name: &str) -> io::Result<Folder> {
-            Ok(Folder(openat(&self.0, name, FOLDER | OFlags::NOFOLLOW, Mode::empty())?))
+            Ok(Folder(openat(&self.0, name, OPEN_FLAGS | OFlags::NOFOLLOW, Mode::empty())?))
         }
 
         /// Opens a file. Does not block if the file has been replaced with a pipe.

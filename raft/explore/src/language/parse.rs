@@ -145,7 +145,7 @@ fn usage_hint(line: &str) -> String {
         ("voters", "voters s1 s2 s3"),
     ];
     let verb = line.split_whitespace().next().unwrap_or_default();
-    match forms.iter().find(|(form_verb, _)| *form_verb == verb) {
+    match forms.iter().find(|(keyword, _)| *keyword == verb) {
         Some((_, form)) => format!("; write it like `{form}`"),
         None => String::new(),
     }

@@ -2,7 +2,7 @@
 
 use super::reads::{Reads, UnsafeRead};
 use crate::context::{Context, Invocation};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, Index, KvOutcome, Op, Record, Server, Stamp};
 
@@ -24,7 +24,7 @@ that was committed by then.
 Common bugs: answering a get from the local map; using a confirmation that is older than the get; reporting an
 error as success.",
     example: include_str!("examples/K4.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::Restored,
         Action::Recv,
         Action::CoordCommit,
@@ -92,7 +92,7 @@ impl Response<'_> {
         let call =
             cx.clients.invocation(*op).map_or(String::new(), |invoked| format!(" (`{}`)", invoked.call));
         let message = format!("{server} responded to {op}{call} with {outcome}, {reason}.");
-        Failure::new(message, expected).with_witnesses(witness).with_witness(*at, "the response")
+        Failure::new(message, expected).shown_by_all(witness).shown_by(*at, "the response")
     }
 }
 

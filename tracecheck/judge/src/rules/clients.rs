@@ -1,12 +1,12 @@
 //! How a client starts and stops (K1, K2).
 
 use crate::context::Context;
-use crate::rule::{End, Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, KvKind, Node, Record, Stamp};
 
 /// The events that clients record.
-const CLIENT_EVENTS: RecordFilter = RecordFilter::Only(&[
+const CLIENT_EVENTS: Wants = Wants::Only(&[
     Action::KvslibStart,
     Action::KvslibStop,
     Action::Invoke,
@@ -26,7 +26,7 @@ fn wrong_client_failure(record: &Record, client: u32) -> Failure {
         format!("{node} recorded the {action} event of client {client}."),
         format!("Only c{client} should record its own {action}."),
     );
-    failure.with_witness(record.at, "another client's event")
+    failure.shown_by(record.at, "another client's event")
 }
 
 pub(crate) const K1: RuleInfo = RuleInfo {
@@ -41,7 +41,7 @@ started twice, servers would mistake the first operation of the second client fo
 Common bugs: recording KvslibStart with the first operation, after its request has been sent, or once per
 server.",
     example: include_str!("examples/K1.jsonl"),
-    filter: CLIENT_EVENTS,
+    wants: CLIENT_EVENTS,
     make: || Box::new(ClientStarts::default()),
 };
 
@@ -79,7 +79,7 @@ impl Rule for ClientStarts {
                     format!("{node} recorded KvslibStart twice."),
                     format!("{node} should have recorded it only once. A new client needs a new number."),
                 );
-                tally.fail(failure.with_witness(first, "its first record").with_witness(at, "starts again"));
+                tally.fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
             }
             (false, true) => {
                 let action = record.event.action().name();
@@ -87,7 +87,7 @@ impl Rule for ClientStarts {
                     format!("The first record of {node} is {action}, not KvslibStart."),
                     format!("{node} should have recorded KvslibStart first."),
                 );
-                tally.fail(failure.with_witness(at, "its first record"));
+                tally.fail(failure.shown_by(at, "its first record"));
             }
         }
     }
@@ -106,7 +106,7 @@ A late response to an earlier request is caused by the network and is legal.
 Common bugs: a background retry that outlives its operation; returning from stop while the last operation
 is still running; not recording KvslibStop if the client was never used.",
     example: include_str!("examples/K2.jsonl"),
-    filter: CLIENT_EVENTS,
+    wants: CLIENT_EVENTS,
     make: || Box::new(ClientStops::default()),
 };
 
@@ -146,8 +146,8 @@ impl Rule for ClientStops {
             false => format!("{node} recorded {action} after KvslibStop."),
         };
         let expected = format!("{node} should have recorded KvslibStop last, after finishing all its work.");
-        let failure = Failure::new(message, expected).with_witness(first, "stopped");
-        tally.fail(failure.with_witness(at, "recorded after the stop"));
+        let failure = Failure::new(message, expected).shown_by(first, "stopped");
+        tally.fail(failure.shown_by(at, "recorded after the stop"));
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
@@ -162,7 +162,7 @@ impl Rule for ClientStops {
                 format!("The run completed, but {node} did not record KvslibStop."),
                 format!("{node} should have recorded KvslibStop when it was stopped."),
             );
-            let failure = failure.with_witness(*last, "its last record");
+            let failure = failure.shown_by(*last, "its last record");
             tally.fail_unless_missing(cx.describe_missing_from(*node), "its KvslibStop", failure);
         }
     }

@@ -1,7 +1,7 @@
 //! A server sends nothing that depends on unsynced data (D1).
 
 use crate::context::{Context, DiskState, Write};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{message_name, server_or_none};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
@@ -24,7 +24,7 @@ A common bug is to send the reply before the write, or without it. Having enough
 sufficient: they must be the acknowledged entries, not the ones they replaced. Acknowledging a snapshot has the
 same requirements as acknowledging the entries it covers.",
     example: include_str!("examples/D1.jsonl"),
-    filter: RecordFilter::Only(&[Action::Send, Action::Recv]),
+    wants: Wants::Only(&[Action::Send, Action::Recv]),
     make: || Box::new(SyncBeforeSend::default()),
 };
 
@@ -158,7 +158,7 @@ impl SyncBeforeSend {
 
 impl Rule for SyncBeforeSend {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record).filter(|_| cx.real_disks) else { return };
+        let Some(server) = cx.judged(record).filter(|_| cx.real_disks) else { return };
         let snapshot = self.confirmed_snapshot(server, record);
         let Event::Send { kind, to, .. } = record.event else { return };
         if kind == Kind::PreVoteRequest {
@@ -190,9 +190,9 @@ impl Rule for SyncBeforeSend {
             }
         };
         let failure = Failure::new(format!("{server} {text}."), expected)
-            .with_witness(disk.at, "the last known state of its disk")
-            .with_witnesses(after.map(|at| (at, "written after the reply")))
-            .with_witness(record.at, format!("the message to {to} is sent"));
+            .shown_by(disk.at, "the last known state of its disk")
+            .shown_by_all(after.map(|at| (at, "written after the reply")))
+            .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Durable", failure);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::replay::{Entry, ExpectedOutcome, Replay};
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, ellipsize};
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest};
@@ -22,7 +22,7 @@ from a snapshot.
 Common bugs: no table of executed operations, or a single entry for all clients; snapshots without the table;
 recomputing the result for a duplicate; a state machine that uses the clock or random numbers.",
     example: include_str!("examples/K5.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::Apply,
         Action::Executed,
         Action::StoreExecuted,
@@ -85,14 +85,14 @@ fn check_apply_order(
                 ),
                 format!("{server} should have executed the operation that Raft applied at index {index}."),
             );
-            Some(failure.with_witness(at, "applied"))
+            Some(failure.shown_by(at, "applied"))
         }
         Some((applied, _, at)) if applied < index => {
             let failure = Failure::new(
                 format!("{server} executed entry {index} before entry {applied}."),
                 format!("{server} should have executed entry {applied} first."),
             );
-            Some(failure.with_witness(at, format!("applied but not executed: entry {applied}")))
+            Some(failure.shown_by(at, format!("applied but not executed: entry {applied}")))
         }
         _ if progress.overflowed => None,
         _ => Some(Failure::new(
@@ -129,7 +129,7 @@ impl Execution<'_> {
             ),
             format!("{server} should have executed {} there: all services execute the same log.", entry.op),
         );
-        Some(failure.with_witness(entry.at, "executed first"))
+        Some(failure.shown_by(entry.at, "executed first"))
     }
 
     /// Reports a wrong result.
@@ -162,7 +162,7 @@ impl Execution<'_> {
             // The write is known to have taken effect again only if a swap that failed the first time now succeeds, or
             // if a later result reveals it.
             let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
-            return Some(failure.with_witnesses(first).with_data_loss(has_effect));
+            return Some(failure.shown_by_all(first).with_data_loss(has_effect));
         }
         if let Some(repeated_at) = replay.find_reexecuted_write(index - 1, call, outcome) {
             let consequence = format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
@@ -234,9 +234,9 @@ fn repeated_write_failure(
             (entry.at, format!("in between: `{}` from {client}", format_call(&entry.call)))
         });
     Failure::new(message, expected)
-        .with_witnesses(first.map(|(_, at)| (at, format!("{op} is first executed"))))
-        .with_witnesses(suspect)
-        .with_witness(write.at, format!("{op} is executed again"))
+        .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
+        .shown_by_all(suspect)
+        .shown_by(write.at, format!("{op} is executed again"))
 }
 
 impl Executions {
@@ -272,7 +272,7 @@ impl Executions {
         report(
             cx,
             execution.server,
-            failure.map(|failure| failure.with_witness(execution.at, "executed")),
+            failure.map(|failure| failure.shown_by(execution.at, "executed")),
             tally,
         );
     }
@@ -320,7 +320,7 @@ impl Executions {
                 ),
             ),
         };
-        report(cx, server, Some(failure.with_witness(at, "the response")), tally);
+        report(cx, server, Some(failure.shown_by(at, "the response")), tally);
     }
 
     /// Judges a snapshot that a service created. Its data must match the state after the entry at the snapshot's index.
@@ -357,7 +357,7 @@ impl Executions {
                 None => format!("Restoring the snapshot should yield the state after entry {index}."),
             };
             Failure::new(format!("{server} created a snapshot with index {index}, {contents_text}."), expected)
-                .with_witness(at, format!("a snapshot with index {index}"))
+                .shown_by(at, format!("a snapshot with index {index}"))
         });
         report(cx, server, failure, tally);
     }
@@ -388,7 +388,7 @@ impl Executions {
                 ),
                 format!("The snapshot should contain exactly the state after entry {index}."),
             );
-            failure.with_witness(at, "restored")
+            failure.shown_by(at, "restored")
         });
         report(cx, server, failure, tally);
     }
@@ -410,7 +410,7 @@ fn report(cx: &Context, server: Server, failure: Option<Failure>, tally: &mut Ta
 
 impl Rule for Executions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let at = record.at;
         let progress = self.servers.get_mut(server);
         if progress.inc != at.inc {
@@ -433,7 +433,7 @@ impl Rule for Executions {
                 progress.last_executed = *index;
                 let failure = check_apply_order(cx, progress, server, (*index, *operation));
                 self.replay.skip(cx, *index);
-                report(cx, server, failure.map(|failure| failure.with_witness(at, "executed")), tally);
+                report(cx, server, failure.map(|failure| failure.shown_by(at, "executed")), tally);
             }
             Event::GetResult { op, outcome: KvOutcome::Value { value } } => {
                 self.judge_read(cx, server, *op, value, at, tally);

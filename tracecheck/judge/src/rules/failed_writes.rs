@@ -162,7 +162,7 @@ impl Write {
         let mut witnesses = vec![(report.at, "\"failed\""), (executed, "executed nevertheless")];
         witnesses.extend(request.map(|request| (request.at, "the request")));
         sort_short(&mut witnesses);
-        Some(failure.with_witnesses(witnesses.into_iter().map(|((_, at), note)| (at, note))))
+        Some(failure.shown_by_all(witnesses.into_iter().map(|((_, at), note)| (at, note))))
     }
 
     /// Returns a request whose outcome the sender could not have known when it reported the failure.

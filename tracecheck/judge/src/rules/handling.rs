@@ -1,7 +1,7 @@
 //! Compares what a server records about requests with the messages on the network (K3).
 
 use crate::context::{Context, PerServer, is_from_real_cluster, op_of};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids};
@@ -21,7 +21,7 @@ Duplicates and incomplete sequences are legal: requests are retried, responses g
 Common bugs: recording the arrival once per operation instead of once per message; recording PutRecvd for
 forwarded requests as well; omitting PutResult on one of several code paths, or always recording \"done\".",
     example: include_str!("examples/K3.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::PutRecvd,
         Action::PutFwd,
         Action::PutFwdRecvd,
@@ -125,7 +125,7 @@ impl Step<'_> {
         };
         let expected = format!("{server} should record {action} once for each request that arrives.");
         let last = requests.last_arrival.map(|at| (at, "the last request that arrived"));
-        Some(Failure::new(message, expected).with_witnesses(last))
+        Some(Failure::new(message, expected).shown_by_all(last))
     }
 
     /// Judges an outgoing response: the request and the result must have been recorded.
@@ -143,7 +143,7 @@ impl Step<'_> {
                 ),
                 format!("{server} should have recorded {name}{receive_suffix} when the request arrived."),
             );
-            return Some(failure.with_witnesses(arrival));
+            return Some(failure.shown_by_all(arrival));
         }
         self.check_result_recorded(handled, to)
     }
@@ -157,7 +157,7 @@ impl Step<'_> {
                 format!("{server} responded to {to} for {op} without recording {name}Result."),
                 format!("{server} should have recorded {name}Result before sending the response."),
             );
-            failure.with_witnesses(arrival)
+            failure.shown_by_all(arrival)
         })
     }
 
@@ -275,7 +275,7 @@ impl RequestHandling {
                 that response."
             ),
         );
-        let failure = failure.with_witness(*recorded, "recorded").with_witness(at, "returned");
+        let failure = failure.shown_by(*recorded, "recorded").shown_by(at, "returned");
         tally.fail_unless_missing(cx.missing(), format_args!("a response to {op}"), failure);
     }
 }
@@ -304,7 +304,7 @@ impl Rule for RequestHandling {
             }
             _ => {}
         }
-        let (Some(server), Some(op)) = (cx.judged_server(record), op_of(&record.event)) else { return };
+        let (Some(server), Some(op)) = (cx.judged(record), op_of(&record.event)) else { return };
         let invoked = cx.clients.invocation(op);
         let is_get = invoked.map(|invoked| invoked.call.is_get());
         let named_get = is_get_event(&record.event);
@@ -322,11 +322,11 @@ impl Rule for RequestHandling {
                 format!("{server} recorded {action} for {op}, which is `{}`.", invoked.call),
                 format!("{server} should have recorded {expected_action}."),
             );
-            problem = Some(failure.with_witness(invoked.at, "the operation is invoked"));
+            problem = Some(failure.shown_by(invoked.at, "the operation is invoked"));
         }
         match problem {
             Some(failure) => {
-                let failure = failure.with_witness(record.at, format!("the record for {op}"));
+                let failure = failure.shown_by(record.at, format!("the record for {op}"));
                 let missing = cx.describe_missing_from(server);
                 tally.fail_unless_missing(missing, format_args!("an event on {server} for {op}"), failure);
             }

@@ -1,7 +1,7 @@
 //! An operation keeps its number (K7).
 
 use crate::context::{Context, LastOperation, is_client, is_from_real_cluster, op_of};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use std::fmt::Display;
 use tracecheck_schema::{Action, Event, KvCall, KvKind, Node, Op, Record, Stamp};
@@ -21,7 +21,7 @@ the same key and values. A client sends requests only for its current operation.
 Common bugs: assigning the number when building the request, so that every retry gets a new one; sending a
 request after its operation has returned; recording an event for an operation that was never invoked.",
     example: include_str!("examples/K7.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::Invoke,
         Action::Return,
         Action::PutRecvd,
@@ -55,7 +55,7 @@ impl OperationIds {
                 format!("{node} recorded the Invoke of {op}, which belongs to another client."),
                 format!("Operations invoked on {node} should contain its own client number."),
             );
-            return tally.fail(failure.with_witness(at, "another client's operation"));
+            return tally.fail(failure.shown_by(at, "another client's operation"));
         }
         match self.last.insert(op.client_id, (op, at)) {
             Some((last, invoked_at)) if last >= op => {
@@ -66,8 +66,8 @@ impl OperationIds {
                 };
                 let expected = format!("The new operation should have a higher number than {last}.");
                 let failure =
-                    Failure::new(message, expected).with_witness(invoked_at, format!("{last} is invoked"));
-                tally.fail(failure.with_witness(at, "the next Invoke"));
+                    Failure::new(message, expected).shown_by(invoked_at, format!("{last} is invoked"));
+                tally.fail(failure.shown_by(at, "the next Invoke"));
             }
             _ => tally.met(),
         }
@@ -99,7 +99,7 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
             } else {
                 format!("{node} {action} {op}, but {last}, its last operation, had already returned.")
             };
-            Failure::new(message, expected_message(last)).with_witness(returned, "returned")
+            Failure::new(message, expected_message(last)).shown_by(returned, "returned")
         }
         Some(LastOperation { op: now, invoked_at, .. }) => Failure::new(
             format!("{node} {action} {op} while its current operation was {now}."),
@@ -107,9 +107,9 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
                 "{node} should have used the number {now}: a retry reuses the original operation number."
             ),
         )
-        .with_witness(invoked_at, format!("{now} is invoked")),
+        .shown_by(invoked_at, format!("{now} is invoked")),
     };
-    let failure = failure.with_witness(at, format!("the record for {op}"));
+    let failure = failure.shown_by(at, format!("the record for {op}"));
     tally.fail_unless_missing(cx.describe_missing_from(node), format_args!("the Invoke of {op}"), failure);
 }
 
@@ -137,7 +137,7 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
                 "{node} should have copied the client and operation number from a request that it received."
             ),
         );
-        let failure = failure.with_witness(at, format!("names {op}"));
+        let failure = failure.shown_by(at, format!("names {op}"));
         return tally.fail_unless_missing(
             cx.describe_missing_from(client),
             format_args!("the Invoke of {op}"),
@@ -149,8 +149,7 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
             format!("{node} executed {op} as `{call}`, but the client had sent `{}`.", invoked.call),
             format!("{node} should have executed `{}`.", invoked.call),
         );
-        return tally
-            .fail(failure.with_witness(invoked.at, "the operation is invoked").with_witness(at, "executed"));
+        return tally.fail(failure.shown_by(invoked.at, "the operation is invoked").shown_by(at, "executed"));
     }
     tally.met();
 }

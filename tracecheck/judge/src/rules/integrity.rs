@@ -4,7 +4,7 @@
 
 use crate::context::Context;
 use crate::order::StampError;
-use crate::rule::{End, Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::pluralize;
 use tracecheck_schema::{Event, Node, Record, Stamp};
 
@@ -22,7 +22,7 @@ trace does not show everything that happened, so no other rule can be trusted ne
 Either the kit has a bug, or lines were removed from the file. RunEnd contains the number of records, so
 missing records at the end are detected as well.",
     example: include_str!("examples/T1.jsonl"),
-    filter: RecordFilter::Everything,
+    wants: Wants::Everything,
     make: || Box::new(SequenceNumbers),
 };
 
@@ -57,7 +57,7 @@ impl Rule for SequenceNumbers {
                 format!("{} recorded {at} after a record with the same or a higher number.", at.node)
             }
         };
-        tally.fail(Failure::new(message, EXPECTED).with_witness(at, "out of sequence"));
+        tally.fail(Failure::new(message, EXPECTED).shown_by(at, "out of sequence"));
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
@@ -77,7 +77,7 @@ impl Rule for SequenceNumbers {
             // The killed process may not have written its last records.
             tally.unknown(|| message);
         } else {
-            tally.fail(Failure::new(message, EXPECTED).with_witness(run_end.at, "the record count"));
+            tally.fail(Failure::new(message, EXPECTED).shown_by(run_end.at, "the record count"));
         }
     }
 
@@ -97,7 +97,7 @@ references and the order of each node's own records define \"happened before\". 
 is unknown what preceded the receive, and rules about quorums cannot be judged.
 If the sender was killed, its last records may never have been written. In that case, the verdict is unknown.",
     example: include_str!("examples/T2.jsonl"),
-    filter: RecordFilter::Everything,
+    wants: Wants::Everything,
     make: || Box::new(Causes::default()),
 };
 
@@ -110,9 +110,7 @@ struct Causes {
 impl Causes {
     fn fail(at: Stamp, cause: Stamp, tally: &mut Tally) {
         let message = format!("{at} names {cause} as its cause, but there is no such record in the trace.");
-        tally.fail(
-            Failure::new(message, EXPECTED).with_witness(at, format!("its cause, {cause}, is missing")),
-        );
+        tally.fail(Failure::new(message, EXPECTED).shown_by(at, format!("its cause, {cause}, is missing")));
     }
 }
 
@@ -143,7 +141,7 @@ impl Rule for Causes {
                 let message =
                     format!("{at} names {cause} as its cause, but {cause} did not happen before it.");
                 let failure = Failure::new(message, EXPECTED);
-                tally.fail(failure.with_witness(cause, "the cause").with_witness(at, "the effect"));
+                tally.fail(failure.shown_by(cause, "the cause").shown_by(at, "the effect"));
             } else if end == End::Truncated || cx.may_be_lost(cause) {
                 let reason = match cx.order.last(cause.node) {
                     Some(_) => "its process was killed and may not have written the record".to_owned(),
@@ -168,7 +166,7 @@ before this one, including the record itself. The judge computes the same clocks
 two differ, either the recorder merged a clock incorrectly or a cause is wrong, and the order of events cannot
 be trusted.",
     example: include_str!("examples/T3.jsonl"),
-    filter: RecordFilter::Everything,
+    wants: Wants::Everything,
     make: || Box::new(Clocks),
 };
 
@@ -207,6 +205,6 @@ impl Rule for Clocks {
              {computed_count}.",
             record.at
         );
-        tally.fail(Failure::new(message, EXPECTED).with_witness(record.at, "the wrong clock"));
+        tally.fail(Failure::new(message, EXPECTED).shown_by(record.at, "the wrong clock"));
     }
 }

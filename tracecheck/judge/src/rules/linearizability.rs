@@ -3,7 +3,7 @@
 use super::failed_writes::FailedWrites;
 use crate::context::{Context, is_client};
 use crate::linear::{self, Budget, Explanation, History, HistoryError, Operation};
-use crate::rule::{End, Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_or;
 use raftlab_types::sorted::sort_short;
 use rustc_hash::FxHashSet;
@@ -25,7 +25,7 @@ violation of K4 or K5 in the same run. If the search exceeds its limits, the ver
 Common bugs: answering a get from an outdated map; a retry that takes effect twice; reporting an error as
 success.",
     example: include_str!("examples/K6.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::Invoke,
         Action::Return,
         Action::PutResult,
@@ -100,7 +100,7 @@ impl Rule for Linearizability {
                     ),
                     "An operation should return the response that its client received.",
                 );
-                tally.fail(failure.with_witness(record.at, "returned"));
+                tally.fail(failure.shown_by(record.at, "returned"));
             }
             Err(problem) => tally.unknown(|| format!("{} {problem}", record.at)),
         }
@@ -121,7 +121,7 @@ impl Rule for Linearizability {
             linear::Verdict::Unknown(reason) => tally.unknown(|| reason),
             linear::Verdict::Violation(explanation) => {
                 let failure = Failure::new(explanation.sentence.clone(), expected(&explanation));
-                let failure = failure.with_witnesses(self.records_of(&explanation.operations));
+                let failure = failure.shown_by_all(self.records_of(&explanation.operations));
                 tally.fail_unless_missing(cx.missing(), "client operations", failure);
             }
         }

@@ -3,7 +3,7 @@
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ committed at one index. A joint configuration needs majorities of both sets, so 
 The same is true if the sets differ by only one server.
 Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
     example: include_str!("examples/M1.jsonl"),
-    filter: RecordFilter::Only(&[Action::ConfigEntry]),
+    wants: Wants::Only(&[Action::ConfigEntry]),
     make: || Box::new(SafeTransitions),
 };
 
@@ -41,7 +41,7 @@ struct AppendedConfiguration<'a> {
 }
 
 fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<AppendedConfiguration<'a>> {
-    let leader = cx.judged_server(record)?;
+    let leader = cx.judged(record)?;
     let Event::ConfigEntry { index, entry_term, ref voters, ref voters_outgoing, ref learners } =
         record.event
     else {
@@ -99,7 +99,7 @@ impl Rule for SafeTransitions {
                 "It should have used a joint configuration first, which needs majorities of both sets.",
             )
         };
-        let failure = failure.with_witness(record.at, format!("entry {index}: the voters are {to}"));
+        let failure = failure.shown_by(record.at, format!("entry {index}: the voters are {to}"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a configuration", failure);
     }
 }
@@ -118,7 +118,7 @@ its log, and no server without that entry can win an election.
 Common bugs: comparing the last change with the lastApplied of an earlier term; checking only the first of the
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
-    filter: RecordFilter::Only(&[Action::ConfigEntry]),
+    wants: Wants::Only(&[Action::ConfigEntry]),
     make: || Box::new(OneChangeAtATime),
 };
 
@@ -157,7 +157,7 @@ impl Rule for OneChangeAtATime {
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             "a configuration",
-            failure.with_witness(record.at, note),
+            failure.shown_by(record.at, note),
         );
     }
 }
@@ -175,7 +175,7 @@ different majorities than all other servers.
 Common bugs: applying configurations when they are committed, like commands; not reverting to the previous
 configuration when its entry is replaced.",
     example: include_str!("examples/M3.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ServerStart,
         Action::ConfigChange,
         Action::Recv,
@@ -203,7 +203,7 @@ struct ReportedConfiguration {
 
 impl Rule for UsesLatestConfiguration {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let reported = self.servers.get_mut(server);
         if cx.now.opens {
             *reported = ReportedConfiguration::default();
@@ -270,7 +270,7 @@ impl Rule for UsesLatestConfiguration {
             ),
             expected,
         );
-        let failure = failure.with_witnesses(
+        let failure = failure.shown_by_all(
             reported
                 .last
                 .iter()
@@ -281,7 +281,7 @@ impl Rule for UsesLatestConfiguration {
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             "a configuration",
-            failure.with_witness(record.at, note),
+            failure.shown_by(record.at, note),
         );
     }
 }
@@ -300,7 +300,7 @@ for the second time may already have all of them.
 Common bugs: promoting after a fixed time; requiring only a certain fraction of the leader's log, which means
 little if the log has ten million entries.",
     example: include_str!("examples/M4.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ConfigEntry,
         Action::AppendConfirm,
         Action::SnapshotInstalled,
@@ -433,10 +433,8 @@ impl Rule for LearnersCatchUp {
                 ),
                 format!("{leader} should have waited until {promoted} had entry {before}."),
             );
-            let failure =
-                failure.with_witnesses(longest.map(|longest| (longest.at, format!("has {actual}"))));
-            let failure =
-                failure.with_witness(record.at, format!("entry {index}: {promoted} becomes a voter"));
+            let failure = failure.shown_by_all(longest.map(|longest| (longest.at, format!("has {actual}"))));
+            let failure = failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
             tally.fail_unless_missing(
                 cx.missing(),
                 format_args!("an acknowledgement from {promoted}"),

@@ -1,7 +1,7 @@
 //! The contents of a disk after a restart (L9).
 
 use crate::context::{Context, Image, OldDisk, PerServer};
-use crate::rule::{End, Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::server_or_none;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State};
 
@@ -20,7 +20,7 @@ So it starts with the term, the vote, the snapshot and the log from its disk, an
 Common bugs: writing the log but not the vote; restoring the log but not the snapshot before it; writing
 appended entries but not truncations.",
     example: include_str!("examples/L9.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::ServerJoining,
@@ -114,11 +114,11 @@ impl Restarts {
                 format!("{server} should have restarted with {before}, or with a state that it wrote later."),
             );
             let failure = failure
-                .with_witnesses(old.at.map(|at| (at, "the last known state of its disk")))
-                .with_witnesses(
+                .shown_by_all(old.at.map(|at| (at, "the last known state of its disk")))
+                .shown_by_all(
                     old.pending.iter().map(|write| (write.at, "a write that may have reached the disk")),
                 )
-                .with_witness(at, "the disk after the restart");
+                .shown_by(at, "the disk after the restart");
             return tally.fail_unless_missing(
                 cx.describe_missing_from(server),
                 format_args!("a write by {server}"),
@@ -149,13 +149,13 @@ impl Restarts {
             format!("{server} should have restored {disk}."),
         );
         let restored = (at != start).then_some((at, "what its disk contained"));
-        tally.fail(failure.with_witness(start, "the state it started with").with_witnesses(restored));
+        tally.fail(failure.shown_by(start, "the state it started with").shown_by_all(restored));
     }
 }
 
 impl Rule for Restarts {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record).filter(|_| cx.real_disks && record.at.inc > 1) else {
+        let Some(server) = cx.judged(record).filter(|_| cx.real_disks && record.at.inc > 1) else {
             return;
         };
         match &record.event {

@@ -1,7 +1,7 @@
 //! How a server starts, joins and becomes a candidate (S1 to S3).
 
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Kind, Record, Server, Stamp, Term};
 
 pub(crate) const S1: RuleInfo = RuleInfo {
@@ -14,7 +14,7 @@ A server that starts, for the first time or after a crash, records this before i
 ServerStart also contains the state that the server read from disk, which other rules rely on.
 A common bug is work that happens before the start, for example in a task that is spawned too early.",
     example: include_str!("examples/S1.jsonl"),
-    filter: RecordFilter::Everything,
+    wants: Wants::Everything,
     make: || Box::new(ServerStarts),
 };
 
@@ -26,7 +26,7 @@ impl Rule for ServerStarts {
         if started == cx.now.opens && !started {
             return;
         }
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let inc = record.at.inc;
         if started && cx.now.opens {
             tally.met();
@@ -35,7 +35,7 @@ impl Rule for ServerStarts {
                 format!("{server} recorded ServerStart twice in incarnation {inc}."),
                 format!("{server} should start once per incarnation; a restart begins a new one."),
             );
-            tally.fail(failure.with_witness(record.at, "the second start"));
+            tally.fail(failure.shown_by(record.at, "the second start"));
         } else if record.at.seq > 1 {
             tally.unknown(|| format!("the first records of incarnation {inc} of {server} are missing"));
         } else {
@@ -44,7 +44,7 @@ impl Rule for ServerStarts {
                 format!("The first record of incarnation {inc} of {server} is {action}, not ServerStart."),
                 format!("{server} should have recorded ServerStart first."),
             );
-            tally.fail(failure.with_witness(record.at, "its first record"));
+            tally.fail(failure.shown_by(record.at, "its first record"));
         }
     }
 }
@@ -60,7 +60,7 @@ commit index that it received from a coordinator. Both events occur at most once
 crash.
 A common bug is to record them again whenever the server catches up after a partition.",
     example: include_str!("examples/S2.jsonl"),
-    filter: RecordFilter::Only(&[Action::ServerJoining, Action::ServerJoined]),
+    wants: Wants::Only(&[Action::ServerJoining, Action::ServerJoined]),
     make: || Box::new(ServerJoins::default()),
 };
 
@@ -72,7 +72,7 @@ struct ServerJoins {
 
 impl Rule for ServerJoins {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let joined = matches!(record.event, Event::ServerJoined { .. });
         let seen = self.seen.get_mut(server);
         seen.iter_mut().for_each(|stamp| *stamp = stamp.filter(|at| at.inc == record.at.inc));
@@ -83,7 +83,7 @@ impl Rule for ServerJoins {
                 format!("{server} recorded {action} twice in incarnation {inc}."),
                 format!("{server} should have recorded {action} only once after starting."),
             );
-            return tally.fail(failure.with_witness(first, "first").with_witness(record.at, "second"));
+            return tally.fail(failure.shown_by(first, "first").shown_by(record.at, "second"));
         }
         seen[usize::from(joined)] = Some(record.at);
         if !joined || seen[0].is_some() {
@@ -93,7 +93,7 @@ impl Rule for ServerJoins {
             format!("{server} recorded ServerJoined in incarnation {inc} without a preceding ServerJoining."),
             format!("{server} should have recorded ServerJoining first."),
         );
-        let failure = failure.with_witness(record.at, "joined");
+        let failure = failure.shown_by(record.at, "joined");
         tally.fail_unless_missing(cx.describe_missing_from(server), "its ServerJoining", failure);
     }
 }
@@ -110,7 +110,7 @@ does nothing, and all other servers do the same, the cluster never elects a lead
 Common bugs: a handler that only resets the timer; a handler that returns early because the server is already a
 candidate, even though this second timeout is what resolves a split vote.",
     example: include_str!("examples/S3.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::CoordFail,
         Action::PreVoteRequest,
         Action::Proposal,
@@ -141,8 +141,8 @@ impl Candidacies {
                 "{server} should have requested pre-votes or become a candidate after the first timeout."
             ),
         )
-        .with_witness(first, "no election follows this timeout")
-        .with_witness(record.at, "the next timeout");
+        .shown_by(first, "no election follows this timeout")
+        .shown_by(record.at, "the next timeout");
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("a candidacy of {server}"),
@@ -157,7 +157,7 @@ impl Rule for Candidacies {
             *self.pending.get_mut(server_id) = None;
             return;
         }
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         if let Event::CoordFail { .. } = record.event {
             return self.judge_timeout(cx, server, record, tally);
         }

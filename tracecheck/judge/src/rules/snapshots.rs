@@ -1,7 +1,7 @@
 //! Snapshots cover committed entries only (L10) and are identical on all servers (L12).
 
 use crate::context::{Context, PerServer, Trigger};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, Index, Node, Record, Server, Stamp, Term};
 
@@ -20,7 +20,7 @@ so they must be kept.
 Common bugs: clearing the whole log on every InstallSnapshot; installing an outdated snapshot; compacting the
 log in one write and storing the snapshot in a later one.",
     example: include_str!("examples/L10.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::Apply,
@@ -63,7 +63,7 @@ impl ValidSnapshots {
             ),
             format!("{server} should have ended the snapshot at the last entry that it had applied."),
         );
-        Some(failure.with_witness(at, format!("a snapshot up to entry {index}")))
+        Some(failure.shown_by(at, format!("a snapshot up to entry {index}")))
     }
 
     /// Checks that later entries are kept if the log contains the snapshot's last entry.
@@ -92,7 +92,7 @@ impl ValidSnapshots {
             format!("{server} should have kept the entries after {index}."),
         );
         let note = format!("the last index changes from {last} to {}", after.last_index);
-        Some(failure.with_witness(record.at, note))
+        Some(failure.shown_by(record.at, note))
     }
 
     /// Checks that installing a snapshot does not roll the server back.
@@ -106,8 +106,8 @@ impl ValidSnapshots {
             ),
             format!("{server} should have ignored a snapshot that is older than its applied state."),
         );
-        let failure = failure.with_witness(cause, format!("applied up to {applied}"));
-        Some(failure.with_witness(at, format!("back to entry {index}")))
+        let failure = failure.shown_by(cause, format!("applied up to {applied}"));
+        Some(failure.shown_by(at, format!("back to entry {index}")))
     }
 
     /// Checks that the log is compacted only after the snapshot is written.
@@ -124,15 +124,15 @@ impl ValidSnapshots {
             format!("{server} compacted its log up to entry {upto}, but {actual}."),
             format!("{server} should have written a snapshot up to entry {upto} first."),
         );
-        let failure = failure
-            .with_witnesses(written.map(|(index, at)| (at, format!("a snapshot up to entry {index}"))));
-        Some(failure.with_witness(at, format!("removes the entries up to {upto}")))
+        let failure =
+            failure.shown_by_all(written.map(|(index, at)| (at, format!("a snapshot up to entry {index}"))));
+        Some(failure.shown_by(at, format!("removes the entries up to {upto}")))
     }
 }
 
 impl Rule for ValidSnapshots {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let at = record.at;
         if cx.now.opens {
             *self.servers.get_mut(server) = SnapshotProgress::default();
@@ -164,7 +164,7 @@ impl Rule for ValidSnapshots {
                         ),
                         format!("{server} should not have taken a snapshot beyond entry {commit_index}."),
                     );
-                    failure.with_witness(at, "taken")
+                    failure.shown_by(at, "taken")
                 })
             }
             Event::SnapshotWrite { index, .. } => {
@@ -199,7 +199,7 @@ entry is never applied.
 Common bugs: reading lastApplied for the index after more entries were applied; using the current term instead
 of the term of the entry; storing the data of an older snapshot with a new index.",
     example: include_str!("examples/L12.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::CoordCommit,
         Action::SnapshotTaken,
         Action::SnapshotWrite,
@@ -235,7 +235,7 @@ impl IdenticalSnapshots {
             let expected = format!(
                 "{server} should have used term {expected_term}, the term of entry {index}, for the snapshot."
             );
-            Some(Failure::new(message, expected).with_witness(at, note))
+            Some(Failure::new(message, expected).shown_by(at, note))
         };
         match self.snapshots.get(&index) {
             Some(&(_, first_digest, at)) if first_digest != digest => Some(match origin {
@@ -247,7 +247,7 @@ impl IdenticalSnapshots {
                     ),
                     format!("Both should contain the state after entry {index}."),
                 )
-                .with_witness(at, "the first record of the snapshot"),
+                .shown_by(at, "the first record of the snapshot"),
             }),
             Some(&(first_term, _, at)) if first_term != term => {
                 let message = format!(
@@ -283,12 +283,12 @@ fn wrong_index_failure(server: Node, index: Index, (snapshot_index, at): (Index,
         ),
         format!("{server} should have used index {snapshot_index}, the index of the last entry in the data."),
     );
-    failure.with_witness(at, format!("the state after entry {snapshot_index}"))
+    failure.shown_by(at, format!("the state after entry {snapshot_index}"))
 }
 
 impl Rule for IdenticalSnapshots {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if cx.judged_server(record).is_none() {
+        if cx.judged(record).is_none() {
             return;
         }
         let (index, term, digest) = match record.event {
@@ -311,14 +311,14 @@ impl Rule for IdenticalSnapshots {
                         at.node
                     ),
                 );
-                let failure = failure.with_witness(at, format!("a snapshot with term {term}"));
-                return tally.fail(failure.with_witness(record.at, "committed"));
+                let failure = failure.shown_by(at, format!("a snapshot with term {term}"));
+                return tally.fail(failure.shown_by(record.at, "committed"));
             }
             _ => return,
         };
         if let Some(failure) = self.check_snapshot(cx, index, term, digest, record) {
             let note = format!("a snapshot with index {index} and term {term}");
-            return tally.fail(failure.with_witness(record.at, note));
+            return tally.fail(failure.shown_by(record.at, note));
         }
         self.snapshots.entry(index).or_insert((term, digest, record.at));
         if matches!(record.event, Event::SnapshotTaken { .. }) {

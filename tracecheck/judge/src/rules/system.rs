@@ -1,7 +1,7 @@
 //! The system as a whole: when clients may start (C1), and which server may report failures (C2).
 
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::role_name;
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp};
@@ -21,7 +21,7 @@ service.
 Common bugs: recording SystemReady after a fixed time; counting servers that have started instead of servers
 that have joined; reporting that a server has joined before it has.",
     example: include_str!("examples/C1.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ServerStart,
         Action::ServerJoined,
         Action::CoordElected,
@@ -61,14 +61,14 @@ impl Readiness {
                     "The controller recorded SystemReady, but {server} had not reported that it had joined."
                 );
                 let failure = Failure::new(message, expected);
-                return Some(failure.with_witnesses(joined.map(|at| (at, "not reported to the controller"))));
+                return Some(failure.shown_by_all(joined.map(|at| (at, "not reported to the controller"))));
             };
             if joined.is_none_or(|joined| !cx.order.happens_before(joined, report)) {
                 let message = format!(
                     "The controller recorded SystemReady, but {server} had reported joining before it actually \
                      joined."
                 );
-                return Some(Failure::new(message, expected).with_witness(report, "the report"));
+                return Some(Failure::new(message, expected).shown_by(report, "the report"));
             }
         }
         None
@@ -83,8 +83,7 @@ impl Readiness {
         if let Some(first) = self.ready {
             let expected = "The controller should have recorded it only once.";
             return Some(
-                Failure::new("The controller recorded SystemReady twice.", expected)
-                    .with_witness(first, "first"),
+                Failure::new("The controller recorded SystemReady twice.", expected).shown_by(first, "first"),
             );
         }
         // If several processes wrote the trace, their records are ordered only by messages.
@@ -94,9 +93,7 @@ impl Readiness {
         {
             let message = format!("An operation was invoked on {} before SystemReady.", early_invoke.node);
             let expected = "No operation should be invoked before SystemReady.";
-            return Some(
-                Failure::new(message, expected).with_witness(early_invoke, "the operation is invoked"),
-            );
+            return Some(Failure::new(message, expected).shown_by(early_invoke, "the operation is invoked"));
         }
         if let Some(failure) = self.check_all_joined(cx) {
             return Some(failure);
@@ -116,7 +113,7 @@ impl Readiness {
         };
         let expected = "The controller should have waited until a server reported a coordinator.";
         let witness = first.map(|at| (at, "elected, but not reported to the controller"));
-        Some(Failure::new(message, expected).with_witnesses(witness))
+        Some(Failure::new(message, expected).shown_by_all(witness))
     }
 }
 
@@ -141,7 +138,7 @@ impl Rule for Readiness {
                 let failure = self.check_ready(cx, at);
                 self.ready.get_or_insert(at);
                 let Some(failure) = failure else { return tally.met() };
-                let failure = failure.with_witness(at, "SystemReady is recorded");
+                let failure = failure.shown_by(at, "SystemReady is recorded");
                 tally.fail_unless_missing(cx.missing(), "a report to the controller", failure);
             }
             _ => {}
@@ -161,7 +158,7 @@ A client that cannot reach a server records Unavailable, which does not mean tha
 A common bug is a coordinator that has been deposed but continues to declare servers failed because they no
 longer reply to it.",
     example: include_str!("examples/C2.jsonl"),
-    filter: RecordFilter::Only(&[Action::ServerFail]),
+    wants: Wants::Only(&[Action::ServerFail]),
     make: || Box::new(ReportsFailures),
 };
 
@@ -185,6 +182,6 @@ impl Rule for ReportsFailures {
             format!("{node} declared that {server_id} had failed, but {node} was {actual}."),
             format!("{node} should have left this decision to the coordinator."),
         );
-        tally.fail(failure.with_witness(at, format!("declares that {server_id} has failed")));
+        tally.fail(failure.shown_by(at, format!("declares that {server_id} has failed")));
     }
 }

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use kv_store::auth::{self, Auth, Permission, Secret};
 use prost::Message;
 
-const ENABLED: &[u8] = b"authEnabled";
-const REVISION: &[u8] = b"authRevision";
+const ENABLED_KEY: &[u8] = b"authEnabled";
+const REVISION_KEY: &[u8] = b"authRevision";
 
 /// Returns etcd's buckets for these users and roles, sorted by name.
 pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
-    let state = [(ENABLED, vec![auth.enabled.into()]), (REVISION, auth.revision.to_be_bytes().to_vec())];
+    let state =
+        [(ENABLED_KEY, vec![auth.enabled.into()]), (REVISION_KEY, auth.revision.to_be_bytes().to_vec())];
     let role = |(name, permissions): (&String, &Vec<Permission>)| {
         let role =
             Role { name: name.clone(), keyPermission: permissions.iter().map(permission_message).collect() };
@@ -39,8 +40,8 @@ pub(super) fn read(database: &Database<'_>) -> Option<Auth> {
     let mut auth = Auth::default();
     for (name, value) in database.bucket("auth")? {
         match name {
-            ENABLED => auth.enabled = value == [1],
-            REVISION => auth.revision = u64::from_be_bytes(value.try_into().ok()?).min(1 << 62),
+            ENABLED_KEY => auth.enabled = value == [1],
+            REVISION_KEY => auth.revision = u64::from_be_bytes(value.try_into().ok()?).min(1 << 62),
             _ => {}
         }
     }

@@ -1,7 +1,7 @@
 //! Granting votes (E7) and refusing them (E10).
 
 use crate::context::{Context, VoteRequest};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
 
@@ -44,7 +44,7 @@ Common bugs: comparing only the lengths; comparing the current term with the ter
 \"more up to date\" instead of \"at least as up to date\", so that no server can win an election while all logs are
 empty.",
     example: include_str!("../examples/E7.jsonl"),
-    filter: RecordFilter::Only(&[Action::VoteConfirm]),
+    wants: Wants::Only(&[Action::VoteConfirm]),
     make: || Box::new(UpToDate),
 };
 
@@ -52,7 +52,7 @@ struct UpToDate;
 
 impl Rule for UpToDate {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(voter) = cx.judged_server(record) else { return };
+        let Some(voter) = cx.judged(record) else { return };
         let Event::VoteConfirm { candidate_server_id: candidate, term, .. } = record.event else { return };
         if candidate == voter {
             return;
@@ -87,8 +87,8 @@ impl Rule for UpToDate {
         };
         let expected = format!("{voter} should have refused to vote for {candidate}: {reason}.");
         let failure = Failure::new(message, expected)
-            .with_witness(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state)))
-            .with_witness(record.at, format!("{voter}'s log {}", describe_log_end(&state)));
+            .shown_by(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state)))
+            .shown_by(record.at, format!("{voter}'s log {}", describe_log_end(&state)));
         tally.fail(failure);
     }
 }
@@ -107,7 +107,7 @@ Common bugs: refusing because votedFor is set, without checking whether it is th
 older term; requiring \"more up to date\" instead of \"at least as up to date\" when comparing logs; refusing
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
-    filter: RecordFilter::Only(&[Action::VoteReject]),
+    wants: Wants::Only(&[Action::VoteReject]),
     make: || Box::new(ValidRefusals),
 };
 
@@ -178,7 +178,7 @@ impl RefusedVote<'_> {
         let failure = self.invalid_reason(format_args!(
             "the recorded reason is a vote for another candidate in that term, but {objection}"
         ));
-        Some(failure.with_witnesses(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
+        Some(failure.shown_by_all(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
     }
 
     fn check_log_behind(&self, (candidate_state, requested_at): (State, Stamp)) -> Option<Failure> {
@@ -194,10 +194,8 @@ impl RefusedVote<'_> {
             describe_log_end(&self.voter_state)
         ));
         Some(
-            failure.with_witness(
-                requested_at,
-                format!("{candidate}'s log {}", describe_log_end(&candidate_state)),
-            ),
+            failure
+                .shown_by(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state))),
         )
     }
 
@@ -220,7 +218,7 @@ impl RefusedVote<'_> {
              {since}",
             self.voter_state.term
         ));
-        Some(failure.with_witnesses(view.timeout.map(|at| (at, "no message from a leader since then"))))
+        Some(failure.shown_by_all(view.timeout.map(|at| (at, "no message from a leader since then"))))
     }
 
     fn check_not_voter(&self) -> Option<Failure> {
@@ -231,7 +229,7 @@ impl RefusedVote<'_> {
 
 impl Rule for ValidRefusals {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(voter) = cx.judged_server(record) else { return };
+        let Some(voter) = cx.judged(record) else { return };
         let Event::VoteReject { candidate_server_id: candidate, term, reason, .. } = record.event else {
             return;
         };
@@ -249,7 +247,7 @@ impl Rule for ValidRefusals {
             Some(RejectReason::NotVoter) => refusal.check_not_voter(),
         };
         let Some(failure) = invalid_reason else { return tally.met() };
-        let failure = failure.with_witness(record.at, "the refusal");
+        let failure = failure.shown_by(record.at, "the refusal");
         tally.fail_unless_missing(cx.describe_missing_from(voter), "the reason for the refusal", failure);
     }
 }

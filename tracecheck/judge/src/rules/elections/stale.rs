@@ -1,7 +1,7 @@
 //! Messages from an older term have no effect (E9).
 
 use crate::context::{Context, Step};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
@@ -23,7 +23,7 @@ leader refuses its vote without adopting the candidate's term.
 Common bugs: resetting the timer before checking the term; counting a late vote or a late acknowledgement from
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
-    filter: RecordFilter::Only(&[Action::Recv, Action::Send]),
+    wants: Wants::Only(&[Action::Recv, Action::Send]),
     make: || Box::new(IgnoresStaleMessages::default()),
 };
 
@@ -59,7 +59,7 @@ impl IgnoresStaleMessages {
 impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         self.match_vote_reply(record);
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
         // A granted pre-vote carries the term that the candidate wants to campaign in, which no server has entered yet.
         if *kind == Kind::PreVoteReply {
@@ -106,8 +106,8 @@ impl Rule for IgnoresStaleMessages {
         };
         let failure = Failure::new(message, expected)
             .with_data_loss(loses_data)
-            .with_witness(at, format!("{server} is in term {}", before.term))
-            .with_witness(record.at, format!("a message with term {term}"));
+            .shown_by(at, format!("{server} is in term {}", before.term))
+            .shown_by(record.at, format!("a message with term {term}"));
         // Only the sender's records show which request a vote reply answers.
         let sender_gap = || cx.describe_missing_from(*from).filter(|_| *kind == Kind::VoteReply);
         let missing = cx.describe_missing_from(server).or_else(sender_gap);

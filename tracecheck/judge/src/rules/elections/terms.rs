@@ -1,7 +1,7 @@
 //! Terms never decrease (E1), and a server adopts any higher term that it sees in a message (E8).
 
 use crate::context::{Context, PerServer, Trigger};
-use crate::rule::{End, Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::message_name;
 use tracecheck_schema::{Action, Event, Kind, Record, RejectReason, Role, Server, Stamp, State, Term};
 
@@ -18,7 +18,7 @@ least the term that was on disk. A candidate always campaigns in a term that is 
 Common bugs: adopting the term of every message, including older ones; becoming a candidate without incrementing
 the term; not writing the term to disk, so that a restart begins at term 0 (lab 2C).",
     example: include_str!("../examples/E1.jsonl"),
-    filter: RecordFilter::Everything,
+    wants: Wants::Everything,
     make: || Box::new(MonotonicTerms::default()),
 };
 
@@ -54,8 +54,8 @@ impl Rule for MonotonicTerms {
                     format!("{server} went back from term {last} to term {}.", state.term),
                     format!("{server} should have stayed in term {last}."),
                 );
-                let failure = failure.with_witness(at, format!("term {last}"));
-                return tally.fail(failure.with_witness(record.at, "a lower term"));
+                let failure = failure.shown_by(at, format!("term {last}"));
+                return tally.fail(failure.shown_by(record.at, "a lower term"));
             }
             if server_state.last.is_none_or(|(last, _)| last < state.term) {
                 server_state.last = Some((state.term, record.at));
@@ -97,8 +97,8 @@ impl ServerTerms {
                 format!("{server} wrote term {term} to its disk, which already had term {highest}.")
             };
             let failure = Failure::new(message, format!("{server} should have kept term {highest}."));
-            let failure = failure.with_witness(at, format!("term {highest}"));
-            return tally.fail(failure.with_witness(record.at, "a lower term"));
+            let failure = failure.shown_by(at, format!("term {highest}"));
+            return tally.fail(failure.shown_by(record.at, "a lower term"));
         }
         if self.persistent.is_none_or(|(highest, _)| highest < term) {
             self.persistent = Some((term, record.at));
@@ -115,8 +115,8 @@ impl ServerTerms {
             format!("{server} should have incremented its term and become a candidate first."),
         );
         let before = cx.step(server).before.filter(|(state, _)| state.term == term);
-        let failure = failure.with_witnesses(before.map(|(_, at)| (at, format!("in term {term}"))));
-        let failure = failure.with_witness(record.at, "requests votes");
+        let failure = failure.shown_by_all(before.map(|(_, at)| (at, format!("in term {term}"))));
+        let failure = failure.shown_by(record.at, "requests votes");
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Proposal", failure);
     }
 
@@ -151,7 +151,7 @@ impl ServerTerms {
             format!("{server} should have incremented the highest term it had seen."),
         );
         let proposal = (at != record.at).then_some((record.at, "becomes a candidate"));
-        tally.fail(failure.with_witness(at, note).with_witnesses(proposal));
+        tally.fail(failure.shown_by(at, note).shown_by_all(proposal));
     }
 }
 
@@ -168,7 +168,7 @@ There is one exception: a server that hears from a live leader refuses a Request
 so that a server that was partitioned for a while cannot depose a working leader.
 A common bug is to check the term of requests but not of replies.",
     example: include_str!("../examples/E8.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::Recv,
         Action::CoordFail,
         Action::VoteReject,
@@ -203,7 +203,7 @@ impl IgnoredTerm {
             message_name(kind)
         );
         Failure::new(message, format!("{server} should have become a follower in term {term}."))
-            .with_witness(at, format!("{server} receives term {term} and stays in term {own_term}"))
+            .shown_by(at, format!("{server} receives term {term} and stays in term {own_term}"))
     }
 }
 
@@ -235,7 +235,7 @@ impl Rule for AdoptsHigherTerms {
             *self.ignored.get_mut(server_id) = None;
             return;
         }
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let ignored = self.ignored.get_mut(server);
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
             let is_excused =
@@ -257,7 +257,7 @@ impl Rule for AdoptsHigherTerms {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         if state.term >= term {
             return match check_stepped_down(cx, server, from, term, state) {
-                Some(failure) => tally.fail(failure.with_witness(record.at, format!("receives term {term}"))),
+                Some(failure) => tally.fail(failure.shown_by(record.at, format!("receives term {term}"))),
                 None => tally.met(),
             };
         }

@@ -1,7 +1,7 @@
 //! Votes are cast only in reply to requests (E2), and a server votes at most once per term (E3).
 
 use crate::context::{Context, PerServer};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::candidate_name;
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Record, Server, Stamp, State, Term};
@@ -17,7 +17,7 @@ A vote is a reply. A server that votes in a term for a candidate that has not re
 has not arrived, is not answering the request it claims to be.
 Common bugs: replying with the voter's own term instead of the request's term; counting a pre-vote as a vote.",
     example: include_str!("../examples/E2.jsonl"),
-    filter: RecordFilter::Only(&[Action::VoteConfirm, Action::VoteReject]),
+    wants: Wants::Only(&[Action::VoteConfirm, Action::VoteReject]),
     make: || Box::new(RequestedVotes),
 };
 
@@ -25,7 +25,7 @@ struct RequestedVotes;
 
 impl Rule for RequestedVotes {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(voter) = cx.judged_server(record) else { return };
+        let Some(voter) = cx.judged(record) else { return };
         let (candidate, term) = match record.event {
             Event::VoteConfirm { candidate_server_id, term, .. }
             | Event::VoteReject { candidate_server_id, term, .. } => (candidate_server_id, term),
@@ -50,10 +50,10 @@ impl Rule for RequestedVotes {
             "{voter} should answer only requests that it has received, with the term of the request."
         );
         let failure = Failure::new(message, expected)
-            .with_witnesses(
+            .shown_by_all(
                 request.map(|request| (request.at, format!("a request that {voter} had not received yet"))),
             )
-            .with_witness(record.at, "the reply");
+            .shown_by(record.at, "the reply");
         let missing = cx.describe_missing_from(candidate).or_else(|| cx.describe_missing_from(voter));
         tally.fail_unless_missing(missing, "the RequestVote", failure);
     }
@@ -73,7 +73,7 @@ Common bugs: ignoring votedFor; clearing votedFor without entering a new term, f
 follower; losing votedFor in a crash (lab 2C). Voting for the same candidate again is correct, because the first
 reply may have been lost.",
     example: include_str!("../examples/E3.jsonl"),
-    filter: RecordFilter::Only(VOTE_EVENTS),
+    wants: Wants::Only(VOTE_EVENTS),
     make: || Box::new(OneVote::default()),
 };
 
@@ -161,9 +161,7 @@ impl OneVote {
                 ),
             );
             return Some(
-                failure
-                    .with_witness(at, "its vote")
-                    .with_witness(record.at, "the same term without the vote"),
+                failure.shown_by(at, "its vote").shown_by(record.at, "the same term without the vote"),
             );
         }
         if let Some(to) = state.voted_for {
@@ -176,7 +174,7 @@ impl OneVote {
 
 impl Rule for OneVote {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if let (Some(server), Some(state)) = (cx.judged_server(record), record.state)
+        if let (Some(server), Some(state)) = (cx.judged(record), record.state)
             && let Some(failure) = self.check_vote_kept(server, state, record)
         {
             return tally.fail(failure);
@@ -188,7 +186,7 @@ impl Rule for OneVote {
             }
             return;
         };
-        let Some(voter) = cx.judged_server(record) else { return };
+        let Some(voter) = cx.judged(record) else { return };
         let last = self.last.get_mut(voter);
         if *last == Some((term, candidate)) {
             return;
@@ -210,8 +208,8 @@ impl Rule for OneVote {
             format!("{voter} should have refused to vote for {candidate}.")
         };
         let failure = Failure::new(message, expected)
-            .with_witness(at, first_evidence.note("first", voter, first))
-            .with_witness(record.at, evidence.note("second", voter, candidate));
+            .shown_by(at, first_evidence.note("first", voter, first))
+            .shown_by(record.at, evidence.note("second", voter, candidate));
         tally.fail(failure);
     }
 }

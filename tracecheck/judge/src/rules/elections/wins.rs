@@ -2,7 +2,7 @@
 
 use crate::context::{Context, PerServer};
 use crate::quorum::{ServerSet, Shortfall};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{candidate_name, join_and, message_name};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
@@ -20,7 +20,7 @@ have reached the candidate count, not those still in transit.
 Common bugs: counting replies instead of servers, so that a retry counts twice; counting late votes from an
 earlier term; treating half of the servers as a majority (2 of 4); counting refusals as votes.",
     example: include_str!("../examples/E4.jsonl"),
-    filter: RecordFilter::Only(&[Action::ProposalAccepted]),
+    wants: Wants::Only(&[Action::ProposalAccepted]),
     make: || Box::new(WinsWithQuorum),
 };
 
@@ -28,7 +28,7 @@ struct WinsWithQuorum;
 
 impl Rule for WinsWithQuorum {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let Event::ProposalAccepted { term, .. } = record.event else { return };
         let mut granted = ServerSet::default();
         let mut responders = Vec::new();
@@ -67,7 +67,7 @@ impl Rule for WinsWithQuorum {
             ),
             format!("{server} should have waited for {wait}."),
         );
-        let failure = failure.with_witnesses(notes).with_witness(record.at, "declares itself the winner");
+        let failure = failure.shown_by_all(notes).shown_by(record.at, "declares itself the winner");
         tally.fail_unless_missing(cx.missing(), format_args!("votes for {server}"), failure);
     }
 }
@@ -83,7 +83,7 @@ The step that counts the deciding vote also makes the server the leader. There i
 between, and while the winner delays, the other servers' election timers keep running.
 A common bug is to count the vote but not become the leader until the next timer fires.",
     example: include_str!("../examples/E5.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ProposalAccepted,
         Action::CoordElected,
         Action::Recv,
@@ -105,7 +105,7 @@ impl Rule for BecomesLeader {
             *self.pending.get_mut(server_id) = None;
             return;
         }
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let pending = self.pending.get_mut(server);
         let before = pending.filter(|(_, at)| at.inc == record.at.inc);
         let action = match record.event {
@@ -139,8 +139,8 @@ impl Rule for BecomesLeader {
                 "{server} should have become the leader in the same step that counted the deciding vote."
             ),
         )
-        .with_witness(at, "wins the election")
-        .with_witness(record.at, "the next step");
+        .shown_by(at, "wins the election")
+        .shown_by(record.at, "the next step");
         tally.fail_unless_missing(cx.describe_missing_from(server), "the CoordElected", failure);
     }
 }
@@ -158,7 +158,7 @@ A leader of an older term that has not heard of the new term yet is legal, becau
 A leader that steps down must stop sending heartbeats at once; otherwise they prevent the other servers from
 electing a new leader.",
     example: include_str!("../examples/E6.jsonl"),
-    filter: RecordFilter::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail]),
+    wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail]),
     make: || Box::new(OneLeader::default()),
 };
 
@@ -192,8 +192,8 @@ fn check_sender_is_leader(
             ),
             format!("{server} should have stopped its election timer when it became the leader."),
         );
-        let failure = failure.with_witness(timeout, "the leader's own timer");
-        return tally.fail(failure.with_witness(record.at, "sent by a non-leader"));
+        let failure = failure.shown_by(timeout, "the leader's own timer");
+        return tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
     }
     let failure = Failure::new(
         format!("{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the leader."),
@@ -201,7 +201,7 @@ fn check_sender_is_leader(
             "{server} should have sent nothing: only the leader sends AppendEntries, heartbeats included."
         ),
     );
-    tally.fail(failure.with_witness(record.at, "sent by a non-leader"));
+    tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
 }
 
 impl Rule for OneLeader {
@@ -245,6 +245,6 @@ impl Rule for OneLeader {
                 ),
             )
         };
-        tally.fail(failure.with_witness(at, "elected first").with_witness(record.at, "elected second"));
+        tally.fail(failure.shown_by(at, "elected first").shown_by(record.at, "elected second"));
     }
 }

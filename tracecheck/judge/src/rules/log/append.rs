@@ -1,7 +1,7 @@
 //! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict (L11).
 
 use crate::context::{Context, ReplacedEntries, RequestLookup, Slot, Trigger};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, Term};
 
 pub(crate) const L1: RuleInfo = RuleInfo {
@@ -17,7 +17,7 @@ may be committed without the server knowing it.
 Common bugs: removing the uncommitted entries when becoming the leader; writing a new entry at commitIndex + 1
 instead of after the last entry; handling AppendEntries while still the leader.",
     example: include_str!("../examples/L1.jsonl"),
-    filter: RecordFilter::Only(&[Action::LogWrite]),
+    wants: Wants::Only(&[Action::LogWrite]),
     make: || Box::new(AppendOnly),
 };
 
@@ -41,8 +41,7 @@ pub(super) fn format_range(from: Index, upto: Index) -> String {
 
 impl Rule for AppendOnly {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged_server(record), &record.event)
-        else {
+        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
             return;
         };
         if *from == 0 {
@@ -65,7 +64,7 @@ impl Rule for AppendOnly {
             format!("{server}, the leader of term {}, {verb} {range} of its own log.", state.term),
             format!("{server} should have appended new entries after entry {last}."),
         );
-        tally.fail(failure.with_witness(record.at, format!("{verb} {range}")));
+        tally.fail(failure.shown_by(record.at, format!("{verb} {range}")));
     }
 }
 
@@ -82,7 +81,7 @@ So find the first entry in the request whose term differs from the entry in the 
 there. If no entry differs, truncate nothing, however short the request is.
 A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.",
     example: include_str!("../examples/L11.jsonl"),
-    filter: RecordFilter::Only(&[Action::LogWrite]),
+    wants: Wants::Only(&[Action::LogWrite]),
     make: || Box::new(ReplacesOnConflict),
 };
 
@@ -127,8 +126,7 @@ fn leader_entry(
 
 impl Rule for ReplacesOnConflict {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged_server(record), &record.event)
-        else {
+        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
             return;
         };
         let Some(replaced) = replaced_entries(cx, server, record) else { return };
@@ -177,6 +175,6 @@ impl Rule for ReplacesOnConflict {
                 the leader's."
             ),
         );
-        tally.fail(failure.with_witnesses(request).with_witness(record.at, format!("{verb} {range}")));
+        tally.fail(failure.shown_by_all(request).shown_by(record.at, format!("{verb} {range}")));
     }
 }

@@ -1,7 +1,7 @@
 //! Committed entries are applied in order, exactly once (L8).
 
 use crate::context::{Context, EntryLookup, PerServer};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally, stateless};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
 
@@ -19,7 +19,7 @@ Common bugs: two tasks that apply entries concurrently; applying entries up to t
 to commitIndex; not applying the last committed entry until the next one is committed; setting commitIndex to an
 older leaderCommit.",
     example: include_str!("../examples/L8.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::Recv,
@@ -78,8 +78,8 @@ impl Progress {
                     format!("{server} moved its commit index back from {old} to {new}."),
                     format!("{server} should have kept its commit index at {old}."),
                 );
-                let failure = failure.with_witness(at, format!("commit index {old}"));
-                tally.fail(failure.with_witness(record.at, "a lower commit index"));
+                let failure = failure.shown_by(at, format!("commit index {old}"));
+                tally.fail(failure.shown_by(record.at, "a lower commit index"));
             }
             Some((old, _)) if old == new => {}
             _ => self.committed = Some((new, record.at)),
@@ -109,8 +109,8 @@ impl Progress {
             ),
             format!("{server} should have applied all entries up to its commit index, {committed}."),
         );
-        let failure = failure.with_witness(at, format!("commit index {committed}"));
-        let failure = failure.with_witness(record.at, format!("entry {index} has not been applied yet"));
+        let failure = failure.shown_by(at, format!("commit index {committed}"));
+        let failure = failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
@@ -174,8 +174,8 @@ impl Progress {
             return tally.met();
         };
         let failure = failure
-            .with_witnesses(last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))))
-            .with_witness(record.at, format!("applies entry {index}"));
+            .shown_by_all(last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))))
+            .shown_by(record.at, format!("applies entry {index}"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
@@ -204,7 +204,7 @@ fn first_skipped(
 
 impl Rule for AppliesInOrder {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let progress = self.servers.get_mut(server);
         if cx.now.opens {
             *progress = Progress::default();

@@ -2,7 +2,7 @@
 
 use crate::context::{Commit, Context, RequestLookup};
 use crate::quorum::ServerSet;
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
 
@@ -20,7 +20,7 @@ an entry that is on a majority. They are committed once a later entry from the l
 Common bugs: not checking the term of the entry; counting replies instead of servers; using the current end of
 the log instead of the index that a reply acknowledged.",
     example: include_str!("../examples/L3.jsonl"),
-    filter: RecordFilter::Only(&[Action::CoordCommit]),
+    wants: Wants::Only(&[Action::CoordCommit]),
     make: || Box::new(LeaderCommits),
 };
 
@@ -60,7 +60,7 @@ fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index
 
 impl Rule for LeaderCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return };
         let has_copy = |voter: &Server| {
             let copy = cx.replica(*voter).and_then(|replica| replica.first_copy(term, index));
@@ -104,7 +104,7 @@ impl Rule for LeaderCommits {
                 ),
             )
         };
-        let failure = failure.with_witnesses(witnesses).with_witness(record.at, "committed");
+        let failure = failure.shown_by_all(witnesses).shown_by(record.at, "committed");
         tally.fail_unless_missing(cx.missing(), format_args!("replicas of entry {index}"), failure);
     }
 }
@@ -124,7 +124,7 @@ request has shown that the log matches the leader's.
 A common bug is to use leaderCommit alone, or the minimum of leaderCommit and the last index of the follower's
 own log.",
     example: include_str!("../examples/L4.jsonl"),
-    filter: RecordFilter::Only(&[Action::ServerStart, Action::Restored, Action::ServerCommit]),
+    wants: Wants::Only(&[Action::ServerStart, Action::Restored, Action::ServerCommit]),
     make: || Box::new(FollowerCommits::default()),
 };
 
@@ -150,7 +150,7 @@ impl Rule for FollowerCommits {
             }
             _ => return,
         };
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let commit_record = FollowerCommit { server, term, index, entry_term, at: record.at };
         let earlier = cx.commits.at(index).filter(|commit| cx.order.happens_before(commit.at, record.at));
         let mut other = None;
@@ -199,8 +199,8 @@ impl FollowerCommit {
         };
         let message = format!("{server} treated entry {index} as committed, {problem}.");
         let details = format!("entries up to {}, leaderCommit {}", request.last(), request.commit);
-        let failure = Failure::new(message, self.expected(cx)).with_witness(request.at, details);
-        tally.fail(failure.with_witness(self.at, format!("treats entry {index} as committed")));
+        let failure = Failure::new(message, self.expected(cx)).shown_by(request.at, details);
+        tally.fail(failure.shown_by(self.at, format!("treats entry {index} as committed")));
     }
 
     /// Describes the violation. `other` is a different entry that was committed at that index, and `unknown` is a
@@ -233,8 +233,8 @@ impl FollowerCommit {
             }
         };
         Failure::new(message, self.expected(cx))
-            .with_witnesses(other.or(unknown).map(|commit| (commit.at, note)))
-            .with_witness(at, format!("treats entry {index} as committed"))
+            .shown_by_all(other.or(unknown).map(|commit| (commit.at, note)))
+            .shown_by(at, format!("treats entry {index} as committed"))
     }
 
     /// Describes how far the follower may advance its commit index, quoting the numbers from the leader's messages if

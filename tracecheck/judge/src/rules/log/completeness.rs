@@ -1,7 +1,7 @@
 //! Leader Completeness: a leader has all committed entries (L6).
 
 use crate::context::{Commit, Context, EntryLookup, PerServer};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
 
@@ -19,7 +19,7 @@ in both, and it refuses to vote for a candidate whose log is less up to date (E7
 that an old leader commits after the election, because the replicas existed before the votes.
 If this rule is violated, first look for a violation of E7, L3, D1 or L9 in the same run.",
     example: include_str!("../examples/L6.jsonl"),
-    filter: RecordFilter::Only(&[
+    wants: Wants::Only(&[
         Action::ServerStart,
         Action::Restored,
         Action::LogWrite,
@@ -158,7 +158,7 @@ fn report_missing_entry(
     let committed = (commit.at, format!("commits entry {index} of term {entry_term}"));
     let elected = (elected, "elected without it".to_owned());
     let (first, last) = if late { (elected, committed) } else { (committed, elected) };
-    let failure = failure.with_witness(first.0, first.1).with_witness(last.0, last.1);
+    let failure = failure.shown_by(first.0, first.1).shown_by(last.0, last.1);
     tally.fail_unless_missing(cx.describe_missing_from(server), format_args!("a write by {server}"), failure);
 }
 

@@ -1,7 +1,7 @@
 //! A follower acknowledges only entries that it has (L2).
 
 use crate::context::{Context, EntryLookup, RequestLookup};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record};
 
 pub(crate) const L2: RuleInfo = RuleInfo {
@@ -18,7 +18,7 @@ prevLogTerm preserves.
 Common bugs: replying with the follower's last index instead of prevLogIndex + the number of entries; skipping
 the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
-    filter: RecordFilter::Only(&[Action::AppendConfirm]),
+    wants: Wants::Only(&[Action::AppendConfirm]),
     make: || Box::new(ValidConfirms),
 };
 
@@ -26,7 +26,7 @@ struct ValidConfirms;
 
 impl Rule for ValidConfirms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let Event::AppendConfirm { to, match_index: matched, .. } = record.event else { return };
         if matched == 0 {
             return;
@@ -83,8 +83,8 @@ impl Rule for ValidConfirms {
         };
         let failure =
             Failure::new(format!("{server} acknowledged entries up to {matched}, {problem}."), expected)
-                .with_witness(request.at, format!("the request, with entries up to {last}"))
-                .with_witness(record.at, format!("acknowledges entries up to {matched}"));
+                .shown_by(request.at, format!("the request, with entries up to {last}"))
+                .shown_by(record.at, format!("acknowledges entries up to {matched}"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("a write by {server}"),

@@ -2,7 +2,7 @@
 
 use super::append::format_range;
 use crate::context::{Context, Slot};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
@@ -21,7 +21,7 @@ property.
 Common bugs: appending without checking prevLogIndex and prevLogTerm; keeping a conflicting entry because there
 is already one at that index; changing the term of old entries to the current term.",
     example: include_str!("../examples/L5.jsonl"),
-    filter: RecordFilter::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
+    wants: Wants::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
     make: || Box::new(LogMatching::default()),
 };
 
@@ -79,7 +79,7 @@ impl LogMatching {
                     ),
                 )
             };
-            return Some(failure.with_witness(existing.at, "the first record of the entry"));
+            return Some(failure.shown_by(existing.at, "the first record of the entry"));
         }
         let (first, seen) = *existing.predecessor.get_or_insert((before?, at));
         let before = before.filter(|before| *before != first)?;
@@ -96,7 +96,7 @@ impl LogMatching {
                 seen.node
             ),
         );
-        Some(failure.with_witness(seen, format!("follows {first}")))
+        Some(failure.shown_by(seen, format!("follows {first}")))
     }
 }
 
@@ -154,9 +154,9 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
 
 impl Rule for LogMatching {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         if let Some(failure) = check_prev_entry(cx, server, record) {
-            return tally.fail(failure.with_witness(record.at, "the message"));
+            return tally.fail(failure.shown_by(record.at, "the message"));
         }
         let Some((entries, mut before)) = entries_in(cx, record) else { return };
         if entries.is_empty() {
@@ -165,9 +165,8 @@ impl Rule for LogMatching {
         for entry in entries {
             if let Some(failure) = self.compare(server, *entry, before, record.at) {
                 let EntryId(index, term, _) = *entry;
-                return tally.fail(
-                    failure.with_witness(record.at, format!("a different entry {index} of term {term}")),
-                );
+                return tally
+                    .fail(failure.shown_by(record.at, format!("a different entry {index} of term {term}")));
             }
             before = Some(entry.1);
         }
@@ -187,7 +186,7 @@ there, clients have received results that are no longer valid.
 If this rule is violated, first look for the cause in the same run: a commit without a quorum (L3), a leader
 without a committed entry (L6), or a follower that commits entries that it has not checked (L4).",
     example: include_str!("../examples/L7.jsonl"),
-    filter: RecordFilter::Only(&[Action::Apply, Action::CoordCommit, Action::ServerCommit]),
+    wants: Wants::Only(&[Action::Apply, Action::CoordCommit, Action::ServerCommit]),
     make: || Box::new(StateMachineSafety::default()),
 };
 
@@ -200,7 +199,7 @@ struct StateMachineSafety {
 
 impl Rule for StateMachineSafety {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(server) = cx.judged_server(record) else { return };
+        let Some(server) = cx.judged(record) else { return };
         let (index, operation, action) = match record.event {
             Event::Apply { index, operation } => (index, operation, "applied"),
             Event::CoordCommit { index, operation, .. } => (index, operation, "committed"),
@@ -231,7 +230,7 @@ impl Rule for StateMachineSafety {
                 format!("{server} should have {action} the same operation as {}.", at.node),
             )
         };
-        let failure = failure.with_witness(at, format!("{first_action} first"));
-        tally.fail(failure.with_witness(record.at, format!("{action}: a different operation")));
+        let failure = failure.shown_by(at, format!("{first_action} first"));
+        tally.fail(failure.shown_by(record.at, format!("{action}: a different operation")));
     }
 }

@@ -4,7 +4,7 @@ use super::super::replay::perform;
 use super::{describe_cause, describe_operation, expected_if_outdated, report};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Execution, Transition};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::contrast;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ count, because it can be lost at any moment.
 Common bugs: moving the keys without the sessions; a repeated install command that overwrites newer writes;
 deleting the shard before it has been installed; an outdated delete command that destroys a frozen shard.",
     example: include_str!("../examples/G2.jsonl"),
-    filter: RecordFilter::Only(&[Action::ShardState, Action::ShardsRestored]),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsRestored]),
     make: || Box::new(ShardData::default()),
 };
 
@@ -93,8 +93,8 @@ impl Model {
         };
         Some(
             failure
-                .with_witness(earlier.at, "the first execution")
-                .with_witness(operation.at, "the second execution"),
+                .shown_by(earlier.at, "the first execution")
+                .shown_by(operation.at, "the second execution"),
         )
     }
 
@@ -136,7 +136,7 @@ impl Model {
         } else {
             return None;
         };
-        Some(failure.with_witness(operation.at, "executed"))
+        Some(failure.shown_by(operation.at, "executed"))
     }
 
     /// Judges a shard that changed for any reason other than an operation on it.
@@ -165,7 +165,7 @@ impl Model {
                 expected,
             );
             let lost = lost.map(|write| (write.at, "this write is lost"));
-            return Some(failure.with_witnesses(lost).with_witness(record.at, "the wrong data"));
+            return Some(failure.shown_by_all(lost).shown_by(record.at, "the wrong data"));
         }
         let was_held = before?.holding.status != ShardStatus::Absent;
         if !was_held || cx.shards.holders(shard).any(|(_, copy)| copy.holding.digest == digest) {
@@ -179,7 +179,7 @@ impl Model {
         });
         let failure =
             Failure::new(format!("{group} deleted the only copy of shard {shard} {cause}."), expected);
-        Some(failure.with_witness(record.at, "no group holds the shard"))
+        Some(failure.shown_by(record.at, "no group holds the shard"))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{describe_cause, expected_if_stray, layout, report};
 use crate::context::Context;
 use crate::context::shards::Transition;
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{Action, Event, GroupId, Layout, Record, SHARDS, Server, Shard, ShardStatus, Stamp};
 
@@ -21,7 +21,7 @@ been running without faults for long enough.
 Common bugs: never sending the delete command; sending it only once, although it can be lost; only marking the
 shard as deleted; a new controller that skips the deletion because the shard is already installed.",
     example: include_str!("../examples/G3.jsonl"),
-    filter: RecordFilter::Only(&[Action::ShardState, Action::ShardsSettled, Action::ShardSend, Action::ShardRecv]),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsSettled, Action::ShardSend, Action::ShardRecv]),
     make: || Box::new(Deletions::default()),
 };
 
@@ -53,7 +53,7 @@ fn check_deleted(
                 "{sender} should have repeated the command until {group} replied, before configuration {number} was completed."
             ),
         );
-        return Some(failure.with_witness(*sent, "never answered").with_witness(record.at, "the time is up"));
+        return Some(failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"));
     }
     let failure = Failure::new(
         format!(
@@ -64,7 +64,7 @@ fn check_deleted(
              to do so, check which configuration number it had stored."
         ),
     );
-    Some(failure.with_witness(copy.since, "never deleted").with_witness(record.at, "the time is up"))
+    Some(failure.shown_by(copy.since, "never deleted").shown_by(record.at, "the time is up"))
 }
 
 /// Reports a group that stores a shard that is not moving to it. G1 judges one that also serves it.
@@ -80,7 +80,7 @@ fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &La
             expected_if_stray(cx, record)
                 .unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
         );
-        failure.with_witness(record.at, "stored")
+        failure.shown_by(record.at, "stored")
     })
 }
 

@@ -3,7 +3,7 @@
 use super::report;
 use crate::context::Context;
 use crate::context::shards::StoredLayout;
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Record, SHARDS, ShardStatus};
 
 pub(crate) const G4: RuleInfo = RuleInfo {
@@ -20,7 +20,7 @@ makes its write fail if another controller got there first.
 Common bugs: overwriting the layout instead of swapping it; starting a change while another is in progress;
 declaring a change complete without waiting for its moves.",
     example: include_str!("../examples/G4.jsonl"),
-    filter: RecordFilter::Only(&[Action::LayoutStored]),
+    wants: Wants::Only(&[Action::LayoutStored]),
     make: || Box::new(OneLayoutAtATime),
 };
 
@@ -91,8 +91,8 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     };
     Some(
         Failure::new(message, expected)
-            .with_witness(old.at, "the earlier layout")
-            .with_witness(new.at, "replaces it"),
+            .shown_by(old.at, "the earlier layout")
+            .shown_by(new.at, "replaces it"),
     )
 }
 
@@ -119,7 +119,7 @@ fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option
         "{author} declared the change to configuration {number} complete, but {owner} does not serve shard {shard} yet."
     );
     let copies = cx.shards.holders(shard).map(|(group, copy)| (copy.since, format!("{group} holds it")));
-    Some(Failure::new(message, expected).with_witnesses(copies).with_witness(new.at, "declared complete"))
+    Some(Failure::new(message, expected).shown_by_all(copies).shown_by(new.at, "declared complete"))
 }
 
 impl Rule for OneLayoutAtATime {

@@ -3,7 +3,7 @@
 use super::{describe_cause, report};
 use crate::context::Context;
 use crate::context::shards::find;
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, GroupId, Holding, Index, Record, SHARDS, Server, Shard, Stamp};
 
 pub(crate) const G5: RuleInfo = RuleInfo {
@@ -21,7 +21,7 @@ crashes.
 Common bugs: leaving deleted or frozen shards out of the snapshot; saving a frozen shard as a served one; losing
 the configuration numbers.",
     example: include_str!("../examples/G5.jsonl"),
-    filter: RecordFilter::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
     make: || Box::new(Agreement),
 };
 
@@ -66,9 +66,9 @@ fn divergence_failure(
         None => "A group's state should depend only on its log.".to_owned(),
     };
     Failure::new(message, expected)
-        .with_witness(*at, "the group's state")
-        .with_witnesses(restored.map(|(_, at)| (at, "the snapshot")))
-        .with_witness(record.at, "a different state")
+        .shown_by(*at, "the group's state")
+        .shown_by_all(restored.map(|(_, at)| (at, "the snapshot")))
+        .shown_by(record.at, "a different state")
 }
 
 impl Rule for Agreement {
@@ -100,7 +100,7 @@ impl Rule for Agreement {
                 format!("{server} {verb} a snapshot up to entry {index} in which shard {shard} is {actual}."),
                 format!("The shard should be {expected}, as it was in {group} after that entry."),
             );
-            failure.with_witness(at, "the group's state").with_witness(record.at, "the snapshot")
+            failure.shown_by(at, "the group's state").shown_by(record.at, "the snapshot")
         });
         report(cx, failure, tally);
     }

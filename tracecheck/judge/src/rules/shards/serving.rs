@@ -3,10 +3,10 @@
 use super::{describe_cause, describe_operation, expected_if_outdated, expected_if_stray, layout, report};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Transition};
-use crate::rule::{Failure, RecordFilter, Rule, RuleInfo, Tally};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, KvOutcome, Layout, Record, ShardStatus, shard_of};
 
-const TRANSITIONS: RecordFilter = RecordFilter::Only(&[Action::ShardState, Action::ShardsRestored]);
+const TRANSITIONS: Wants = Wants::Only(&[Action::ShardState, Action::ShardsRestored]);
 
 pub(crate) const G1: RuleInfo = RuleInfo {
     id: "G1",
@@ -22,7 +22,7 @@ A group serves a shard if it answers gets for its keys. The kit checks this afte
 Common bugs: answering gets from a frozen shard; accepting writes after the copy was taken; executing a delayed
 install command again after the shard has moved on; moving shards before the next configuration is stored.",
     example: include_str!("../examples/G1.jsonl"),
-    filter: TRANSITIONS,
+    wants: TRANSITIONS,
     make: || Box::new(SingleOwner),
 };
 
@@ -57,7 +57,7 @@ fn check_start(cx: &Context, record: &Record, change: &Transition, layout: &Layo
     };
     let other_owner =
         other_owner.map(|(other, copy)| (copy.since, format!("{other} serves it from here on")));
-    Some(failure.with_witnesses(other_owner).with_witness(record.at, format!("{group} serves it")))
+    Some(failure.shown_by_all(other_owner).shown_by(record.at, format!("{group} serves it")))
 }
 
 /// Judges an entry that a group executed while it did not serve the shard.
@@ -81,7 +81,7 @@ fn check_unserved_write(cx: &Context, record: &Record, change: &Transition) -> O
             "{group} should have refused the write without executing it: the shard's owner will never see it."
         ),
     );
-    Some(failure.with_witness(before?.since, "not served from here on").with_witness(record.at, "executed"))
+    Some(failure.shown_by(before?.since, "not served from here on").shown_by(record.at, "executed"))
 }
 
 impl Rule for SingleOwner {
@@ -113,7 +113,7 @@ Common bugs: freezing every shard of a group; moving a shard whose owner does no
 freeze or delete command after the shard has come back; moving shards without having stored the next
 configuration.",
     example: include_str!("../examples/G6.jsonl"),
-    filter: TRANSITIONS,
+    wants: TRANSITIONS,
     make: || Box::new(StaysAvailable),
 };
 
@@ -142,7 +142,7 @@ fn check_owner(cx: &Context, record: &Record, change: &Transition, layout: &Layo
     let number = layout.latest().number;
     let message =
         format!("{group} {description}, although configuration {number} assigns the shard to {group}.");
-    Some(Failure::new(message, expected).with_witness(record.at, "unavailable"))
+    Some(Failure::new(message, expected).shown_by(record.at, "unavailable"))
 }
 
 impl Rule for StaysAvailable {
