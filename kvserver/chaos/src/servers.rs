@@ -8,6 +8,7 @@
 use crate::copies;
 use crate::hosts::Host;
 use crate::last_entry::LastEntry;
+use crate::traces::NextTrace;
 use anyhow::{Context, Result, anyhow};
 use labrpc::process::Process;
 use nix::errno::Errno;
@@ -25,6 +26,7 @@ use std::time::{Duration, Instant};
 
 /// Timeout for a graceful shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
+const FIRST_RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Settings shared by all servers of a run.
 pub(crate) struct SharedSettings {
@@ -63,6 +65,8 @@ pub(crate) struct Server {
     pub(crate) paused: bool,
     /// Whether it was told to stop.
     pub(crate) stop_requested: bool,
+    /// The trace of the running process, if it writes one.
+    trace: Option<NextTrace>,
 }
 
 /// How a server joined the cluster.
@@ -112,6 +116,7 @@ impl Server {
             process: None,
             paused: false,
             stop_requested: false,
+            trace: None,
         }
     }
 
@@ -270,7 +275,9 @@ impl Server {
         // Use small limits, so that even a short run takes snapshots.
         command.args(["--storage-snapshot-size", "24KiB", "--storage-trailing-entries", "100"]);
         // A server that has lost its disk would restart at incarnation 1 and write to the same trace file again.
+        self.trace = None;
         if settings.traced && !self.lost_data {
+            self.trace = Some(NextTrace::new(&settings.folder, &self.name()));
             command.arg("--storage-trace").arg(settings.folder.join(self.name()));
         }
         let log = File::options().create(true).append(true).open(self.log(settings))?;
@@ -294,8 +301,17 @@ impl Server {
         }
     }
 
-    /// Kills the server with SIGKILL.
+    /// Kills the server with SIGKILL. Waits for its first record, because a start that leaves none makes the run
+    /// inconclusive, and on a busy machine a start can take longer than a short fault.
     pub(crate) fn kill(&mut self) -> io::Result<()> {
+        let deadline = Instant::now() + FIRST_RECORD_TIMEOUT;
+        while !self.paused
+            && self.process.as_mut().is_some_and(|process| process.exit_status().is_none())
+            && self.trace.as_ref().is_some_and(|trace| !trace.has_records())
+            && Instant::now() < deadline
+        {
+            thread::sleep(Duration::from_millis(10));
+        }
         self.signal(Signal::SIGKILL)?;
         (self.paused, self.process) = (false, None);
         Ok(())
@@ -393,6 +409,29 @@ pub(crate) fn is_late_exit_after_full_disk(errors: &str, time_since_cleared: Dur
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn a_slow_start_is_not_killed_before_its_first_record() -> io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let folder = directory.path().to_owned();
+        let program = folder.join("slow");
+        let script =
+            "#!/bin/sh\ncd \"${0%/*}\"; echo header >s1-$$.jsonl; sleep 0.3; seq 2 >>s1-$$.jsonl; sleep 60";
+        fs::write(&program, script)?;
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
+        let settings = SharedSettings { program, cluster: "test".to_owned(), folder, traced: true };
+        let address = labrpc::process::free_addresses(1)?[0];
+        let mut server = Server::new(0, address, vec![address], None);
+        // The second start must not count the trace of the first.
+        for _ in 0..2 {
+            let trace = NextTrace::new(&settings.folder, "s1");
+            server.start(&settings, Clock::Normal)?;
+            server.kill()?;
+            assert!(trace.has_records());
+        }
+        Ok(())
+    }
 
     #[test]
     fn only_a_prompt_exit_for_lack_of_space_is_excused() {

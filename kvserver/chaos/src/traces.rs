@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, anyhow};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use tracecheck::read::Reader;
 use tracecheck::schema::{Durability, Event, Header, Node, Record, RunId, SCHEMA, Server, Stamp};
@@ -86,6 +86,29 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>> {
         paths.filter(|path| path.extension().is_some_and(|extension| extension == "jsonl")).collect();
     paths.sort();
     Ok(paths)
+}
+
+/// The trace that a server's next process will write. Its name contains an incarnation that only the server knows.
+pub(crate) struct NextTrace {
+    folder: PathBuf,
+    prefix: String,
+    existing: Vec<PathBuf>,
+}
+
+impl NextTrace {
+    pub(crate) fn new(folder: &Path, server: &str) -> NextTrace {
+        let existing = files(folder).unwrap_or_default();
+        NextTrace { folder: folder.to_owned(), prefix: format!("{server}-"), existing }
+    }
+
+    /// Returns whether the trace exists, and has a complete record after its header.
+    pub(crate) fn has_records(&self) -> bool {
+        files(&self.folder).unwrap_or_default().iter().any(|path| {
+            !self.existing.contains(path)
+                && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&self.prefix))
+                && File::open(path).is_ok_and(|file| BufReader::new(file).lines().nth(2).is_some())
+        })
+    }
 }
 
 /// Adds the records of a file. The last line may be incomplete if the process was killed.
