@@ -43,7 +43,7 @@ pub trait Participate {
 pub fn start(node: Node) {
     if node.id() == COORDINATOR.into() {
         let coordinator = Coordinator { node: node.clone(), decisions: Rc::default() };
-        node.load().into_iter().for_each(|(txn, commit)| coordinator.record_decision(txn, commit));
+        node.load().into_iter().for_each(|(txn, commit)| coordinator.remember(txn, commit));
         return node.serve(coordinator.serve());
     }
     let mut account = Account { balance: INITIAL_BALANCE, prepared: None, finished: BTreeMap::new() };
@@ -64,7 +64,7 @@ struct Coordinator {
 }
 
 impl Coordinator {
-    fn record_decision(&self, txn: u64, commit: bool) {
+    fn remember(&self, txn: u64, commit: bool) {
         info!(txn, commit, "Decision stored");
         self.decisions.borrow_mut().insert(txn, Some(commit));
     }
@@ -76,7 +76,7 @@ impl Coordinator {
     }
 
     /// Tries only once, because participants ask for a decision that they have missed.
-    fn announce_decision(&self, transfer: Option<Transfer>, txn: u64, commit: bool) {
+    fn announce(&self, transfer: Option<Transfer>, txn: u64, commit: bool) {
         for server in transfer.into_iter().flat_map(|transfer| [transfer.from, transfer.to]) {
             let client = ParticipateClient::from(self.node.connect(server));
             tokio::spawn(async move { client.finish(context(), txn, commit).await }.in_current_span());
@@ -97,8 +97,8 @@ impl Coordinate for Coordinator {
             commit = votes == (true, true);
         }
         self.node.store(&(txn, commit)).await;
-        self.record_decision(txn, commit);
-        self.announce_decision(transfer, txn, commit);
+        self.remember(txn, commit);
+        self.announce(transfer, txn, commit);
         Some(commit)
     }
 }
@@ -175,9 +175,9 @@ impl Participate for Participant {
             self.write(&mut account, Record::Prepared { txn, change }).await;
             tokio::spawn(self.clone().resolve(txn).in_current_span());
         }
-        let votes_yes = account.is_held_by(txn);
-        info!(votes_yes, "Voted");
-        votes_yes
+        let yes = account.is_held_by(txn);
+        info!(yes, "Voted");
+        yes
     }
 
     async fn finish(self, _: Context, txn: u64, commit: bool) {
