@@ -69,9 +69,9 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
     STATE.with(|state| {
         if !state.enabled.get() {
-            type RealFunction = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
+            type Real = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
             // SAFETY: guaranteed by the caller.
-            return unsafe { real!(c"getrandom" as RealFunction)(buffer, length, flags) };
+            return unsafe { real!(c"getrandom" as Real)(buffer, length, flags) };
         }
         // SAFETY: the caller provides a buffer of this length.
         let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
@@ -98,9 +98,9 @@ unsafe extern "C" fn clock_nanosleep(
         note_misuse(Misuse::Sleep(Duration::new(time.tv_sec as u64, time.tv_nsec as u32)));
         return 0;
     }
-    type RealFunction = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
+    type Real = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
     // SAFETY: guaranteed by the caller.
-    unsafe { real!(c"clock_nanosleep" as RealFunction)(clock, flags, time, remaining) }
+    unsafe { real!(c"clock_nanosleep" as Real)(clock, flags, time, remaining) }
 }
 
 #[unsafe(no_mangle)]
@@ -122,10 +122,10 @@ unsafe extern "C" fn pthread_create(
         note_misuse(Misuse::Thread);
         return libc::EAGAIN;
     }
-    type RealFunction =
+    type Real =
         unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, StartRoutine, *mut c_void) -> c_int;
     // SAFETY: guaranteed by the caller.
-    unsafe { real!(c"pthread_create" as RealFunction)(thread, attributes, start, argument) }
+    unsafe { real!(c"pthread_create" as Real)(thread, attributes, start, argument) }
 }
 
 /// The standard library uses this function to wait for locks, and some crates use it to get random bytes. The C
@@ -140,10 +140,9 @@ unsafe extern "C" fn syscall(
     arg5: c_long,
     arg6: c_long,
 ) -> c_long {
-    type RealFunction =
-        unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
+    type Real = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
     // SAFETY: this is the function's type.
-    let real = unsafe { real!(c"syscall" as RealFunction) };
+    let real = unsafe { real!(c"syscall" as Real) };
     if number == libc::SYS_getrandom && STATE.with(|state| state.enabled.get()) {
         // SAFETY: guaranteed by the caller.
         return unsafe { getrandom(arg1 as *mut c_void, arg2 as size_t, arg3 as c_uint) as c_long };
