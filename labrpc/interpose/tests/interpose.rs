@@ -318,7 +318,7 @@ fn overflow_in_allocator() {
             std::hint::black_box(recurse_after_frames(frames));
         });
         assert_eq!(reason, Stuck::Stack);
-        assert!(backtrace.contains("holding"), "{backtrace}");
+        assert!(backtrace.contains("recurse_and_allocate"), "{backtrace}");
     }
 }
 
