@@ -55,7 +55,7 @@ where
     Req: Serialize + RequestName + 'static,
     Resp: DeserializeOwned + 'static,
 {
-    /// Creates an endpoint for `me` on a network that carries bytes. `last` returns the stamp of the sender's last
+    /// Creates an endpoint for `me` on a network that carries bytes. `last_stamp` returns the stamp of the sender's last
     /// record.
     pub fn over_wire(me: Node, last_stamp: Rc<dyn Fn() -> Option<Stamp>>, wire: Rc<dyn Wire>) -> Self {
         End { me, last_stamp, link: Link::Wire(wire, PhantomData) }

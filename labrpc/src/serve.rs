@@ -94,7 +94,7 @@ impl<S> ServiceHandler<S>
 where
     S: Serve + Clone + 'static,
 {
-    /// Serves `service` (the result of the generated `serve()`) as node `me`. `last` returns the stamp of that node's
+    /// Serves `service` (the result of the generated `serve()`) as node `me`. `last_stamp` returns the stamp of that node's
     /// last record.
     pub fn new(me: Node, last_stamp: Rc<dyn Fn() -> Option<Stamp>>, service: S) -> Self {
         ServiceHandler { me, last_stamp, service, peer: None }

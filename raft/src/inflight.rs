@@ -55,7 +55,7 @@ impl Inflight {
         (InFlightMessage { bytes, queued_bytes }, MIN_TIMEOUT + Duration::from_micros(needed))
     }
 
-    /// Records that a call has finished. `answered_after` is its round-trip time, or `None` if the call failed.
+    /// Records that a call has finished. `round_trip` is its round-trip time, or `None` if the call failed.
     pub(crate) fn record_completion(&self, message: &InFlightMessage, round_trip: Option<Duration>) {
         self.in_flight.set(self.in_flight.get() - message.bytes);
         if let Some(time) = round_trip

@@ -13,7 +13,7 @@ pub fn phrase(record: &Record) -> String {
     phrase_within(record, DEFAULT_WIDTH)
 }
 
-/// Like [`phrase`], but shortens keys and values only if the phrase is longer than both `available` and the default
+/// Like [`phrase`], but shortens keys and values only if the phrase is longer than both `max_width` and the default
 /// width.
 pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
     match &record.event {

@@ -9,7 +9,7 @@ use tracecheck_schema::{Durability, Server};
 const MAX_ENTRIES: usize = 4;
 const MAX_TERM: u64 = 3;
 
-/// Returns all non-decreasing lists of up to `max_len` terms, starting at `lowest`.
+/// Returns all non-decreasing lists of up to `max_len` terms, starting at `min_term`.
 fn term_sequences(max_len: usize, min_term: u64) -> Vec<Vec<u64>> {
     let longer_sequences = (min_term..=MAX_TERM).filter(|_| max_len > 0).flat_map(|first| {
         term_sequences(max_len - 1, first).into_iter().map(move |rest| [vec![first], rest].concat())

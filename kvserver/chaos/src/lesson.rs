@@ -200,7 +200,7 @@ impl LessonCluster<'_> {
         })
     }
 
-    /// Starts a server, waits until `known_by` lists it as a learner, and stops it.
+    /// Starts a server, waits until `observer` lists it as a learner, and stops it.
     fn add_stopped_learner(&mut self, server: u8, observer: u8) -> Result<()> {
         self.start(server, &[])?;
         self.wait(&format!("s{server} to be added"), |cluster| {

@@ -105,7 +105,7 @@ fn format_location(file: &Path, byte: Option<u64>) -> String {
     format!("{}{byte}", file.display())
 }
 
-/// Adds the failed operation to an I/O error: `.map_err(while_trying_to("read", path))`.
+/// Adds the failed operation to an I/O error: `.map_err(io_context("read", path))`.
 pub(crate) fn io_context<'a>(
     action: &'static str,
     path: &'a Path,

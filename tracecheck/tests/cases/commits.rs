@@ -20,7 +20,7 @@ fn figure_8() -> Script {
 
 const FIRST: Entry = (1, 1, 0);
 
-/// With real disks, s1 commits an entry that is on s2's disk and, if `sync_own` is set, also on its own disk.
+/// With real disks, s1 commits an entry that is on s2's disk and, if `sync_leader` is set, also on its own disk.
 fn commit_with_real_disks(sync_leader: bool) -> Script {
     let mut script = Script::started(3).with_real_disks();
     script.election(1, 2, 1).write(1, &[FIRST]).replicate(1, 2, 1, (0, 0), &[FIRST]);

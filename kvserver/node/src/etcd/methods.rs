@@ -205,7 +205,7 @@ async fn dispatch_others(
             error => error.into(),
         })?;
     }
-    // Passes the request to a method of the context, by way of `unary` or `uninterrupted`.
+    // Passes the request to a method of the context, by way of `unary` or `unary_uncancellable`.
     macro_rules! call {
         ($run:ident, $method:ident) => {
             $run(requests, responses, async |request| ctx.$method(&request).await).await

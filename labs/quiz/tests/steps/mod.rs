@@ -31,7 +31,7 @@ fn fields(step: usize, version: usize) -> [usize; 4] {
     fields
 }
 
-/// Returns the program's output for these steps. `hidden` is added to one field, like state outside the core.
+/// Returns the program's output for these steps. `hidden_state` is added to one field, like state outside the core.
 fn table(steps: &[usize], hidden_state: usize) -> Table {
     let mut lines = Vec::new();
     for step in steps {

@@ -104,7 +104,7 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
 }
 
 /// Checks that the tree compiles without warnings when these parts are solved and only the next part is added. If no
-/// part is solved, all parts are included. Skips the `unaffected` packages.
+/// part is solved, all parts are included. Skips the unaffected packages.
 fn check_warnings(
     tree: &mut Tree<'_>,
     (solved_parts, unsolved_parts): (&[Part], &[Part]),
@@ -155,7 +155,7 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
     }
 }
 
-/// Checks that the starter in the tree is formatted and compiles without warnings, except for the `unaffected`
+/// Checks that the starter in the tree is formatted and compiles without warnings, except for the unaffected
 /// packages.
 fn check_compiles(tree: &Tree<'_>, unaffected_packages: &[String]) -> Result<(), CliError> {
     let mut format = tree.workspace().cargo();

@@ -239,7 +239,7 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Truncates `text` to `available` characters.
+/// Truncates `text` to `max_width` characters.
 fn shorten(text: &str, max_width: usize) -> String {
     if text.chars().count() <= max_width {
         return text.to_owned();
