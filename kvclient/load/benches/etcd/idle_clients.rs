@@ -28,8 +28,10 @@ const CLIENTS_PER_CONNECTION: usize = 50;
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct IdleClientCost {
     /// The maximum time from the start of a put until the last watcher has received the event, in milliseconds.
+    #[serde(rename = "heard_ms")]
     pub(crate) delivery_ms: f64,
     /// CPU time of all servers per second while the services renew their leases and the watchers wait.
+    #[serde(rename = "processors")]
     pub(crate) cpu_usage: Option<f64>,
     /// The highest memory usage of any server during this period.
     pub(crate) megabytes: Option<(f64, f64)>,

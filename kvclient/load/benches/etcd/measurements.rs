@@ -16,6 +16,7 @@ use tracecheck::linear::{self, Budget, Verdict};
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failover {
     /// The longest time without a successful operation, in milliseconds.
+    #[serde(rename = "silence_ms")]
     pub(crate) outage_ms: f64,
     /// The number of operations that were rejected or have an unknown outcome.
     pub(crate) failed: u64,
