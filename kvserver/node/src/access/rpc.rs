@@ -20,6 +20,7 @@ use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Respo
 use kvclient::remote::Handlers;
 use labrpc::LocalBoxFuture;
 use raft::core::{Index, Server};
+use std::pin::pin;
 use tarpc::context::Context;
 
 fn read_access(keys: &Keys) -> Requirement<'_> {
@@ -136,7 +137,7 @@ impl NodeRpc for Session {
     ) -> Result<Pairs, NodeError> {
         let prefix_keys = keys_with_prefix(&prefix);
         let is_get = limit == 1 && after.is_none() && !prefix.is_empty();
-        let read = self.node().pairs(context, prefix.clone(), after, limit, consistency);
+        let read = pin!(self.node().pairs(context, prefix.clone(), after, limit, consistency));
         if !is_get {
             return self.guard_read(read_access(&prefix_keys), read).await;
         }
@@ -169,7 +170,8 @@ impl NodeRpc for Session {
     }
 
     async fn find(self, context: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
-        self.guard_read(read_access(&read.keys.clone()), self.node().find(context, read, consistency)).await
+        self.guard_read(read_access(&read.keys.clone()), pin!(self.node().find(context, read, consistency)))
+            .await
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {

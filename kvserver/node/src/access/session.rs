@@ -280,10 +280,11 @@ impl Session {
     }
 
     /// Runs a read. If users or roles change while it waits for the leader, it is authorized again.
+    /// The caller pins `read`, which would otherwise take twice its space.
     pub(super) async fn guard_read<T>(
         &self,
         requirement: Requirement<'_>,
-        read: impl Future<Output = Result<T, NodeError>>,
+        read: impl Future<Output = Result<T, NodeError>> + Unpin,
     ) -> Result<T, NodeError> {
         self.authorize(requirement).await?;
         let version = self.with_auth(Auth::version);

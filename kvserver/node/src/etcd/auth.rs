@@ -17,6 +17,7 @@ use kv_cluster::protocol::NodeRpc;
 use kv_store::Requirement;
 use kv_store::auth::{Auth, AuthChange, AuthError, Secret};
 use labrpc::context;
+use std::pin::pin;
 
 impl ServerContext {
     /// Handles a method of the Auth service.
@@ -63,10 +64,8 @@ impl ServerContext {
             _ => {
                 self.authorize(Requirement::Root).await?;
                 let request = change(method, requests).await?;
-                run_cancellable(responses, async {
-                    Ok(self.session.clone().auth(context(), request).await?)
-                })
-                .await?;
+                let write = pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
+                run_cancellable(responses, write).await?;
                 responses.send(Header { header: header() }).await
             }
         }

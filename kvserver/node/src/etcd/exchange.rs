@@ -5,6 +5,7 @@ use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::future::Future;
+use std::pin::pin;
 
 /// The messages from the caller.
 pub(crate) trait RequestStream {
@@ -54,21 +55,23 @@ pub(crate) trait ResponseStream {
 pub(crate) async fn unary<Req, Resp>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
-    response: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
+    handler: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
 ) -> Result<(), Status>
 where
     Req: Message + Default + DeserializeOwned,
     Resp: Message + Serialize + 'static,
 {
     let request = requests.single_message().await?;
-    let handler = run_cancellable(responses, response(request)).await?;
-    responses.send(handler).await
+    let response = run_cancellable(responses, pin!(handler(request))).await?;
+    responses.send(response).await
 }
 
 /// Runs `work` until the caller gives up. A write that no leader has accepted by then is never proposed.
+///
+/// The caller pins `work`, because an `async fn` takes twice the space of a future that it receives by value.
 pub(crate) async fn run_cancellable<T>(
     responses: &mut impl ResponseStream,
-    work: impl Future<Output = Result<T, Status>>,
+    work: impl Future<Output = Result<T, Status>> + Unpin,
 ) -> Result<T, Status> {
     tokio::select! {
         biased;

@@ -128,7 +128,7 @@ where
         Ok(body) => body.to_bytes(),
         Err(error) => return error_response(&Status::invalid(format!("cannot read the body: {error}"))),
     };
-    let call = Call { method: method.to_owned(), needs_leader, timeout };
+    let call = Call { method, needs_leader, timeout };
     if methods::is_streaming(method) {
         return stream(ctx, call, body).await;
     }
@@ -141,7 +141,7 @@ where
 
 /// Streams the responses, one per line. The first response determines the HTTP status, so the headers are delayed until
 /// it arrives.
-async fn stream(ctx: ServerContext, call: Call, body: Bytes) -> Response<Body> {
+async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Response<Body> {
     // etcd reports an undecodable request before the method starts to stream.
     let decode_error_code =
         if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };

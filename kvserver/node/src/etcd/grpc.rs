@@ -101,7 +101,7 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
     let ctx = ctx.for_request(&head.headers);
     let result = async {
         let call = Call {
-            method: head.uri.path().trim_start_matches('/').to_owned(),
+            method: head.uri.path().trim_start_matches('/'),
             needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
             timeout: methods::parse_timeout(&head.headers)?,
         };

@@ -13,15 +13,17 @@ use kv_store::Requirement;
 use kv_store::auth::AuthError;
 use std::collections::BTreeMap;
 use std::future::{pending, poll_fn};
+use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+use tracing::Instrument;
 
 /// The properties of a call.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Call {
+pub(crate) struct Call<'a> {
     /// The service and the method, for example `etcdserverpb.KV/Range`.
-    pub(crate) method: String,
+    pub(crate) method: &'a str,
     /// Whether the caller prefers an error to waiting for a leader.
     pub(crate) needs_leader: bool,
     /// How long the caller waits.
@@ -70,17 +72,16 @@ impl Drop for CallMetricsGuard<'_> {
 /// Handles a call, and records it in the metrics.
 pub(crate) async fn handle_call(
     ctx: &ServerContext,
-    call: &Call,
+    call: &Call<'_>,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let mut end = ctx.methods.get(&*call.method).map(|metrics| {
+    let mut end = ctx.methods.get(call.method).map(|metrics| {
         metrics.started.inc();
         CallMetricsGuard { metrics, code: Some(Code::Canceled) }
     });
-    let span = tracing::debug_span!("request", method = &*call.method);
-    let result =
-        tracing::Instrument::instrument(dispatch_with_limits(ctx, call, requests, responses), span).await;
+    let span = tracing::debug_span!("request", method = call.method);
+    let result = pin!(dispatch_with_limits(ctx, call, requests, responses)).instrument(span).await;
     if let Some(end) = &mut end {
         end.code = result.as_ref().err().map(|error| error.code);
     }
@@ -90,34 +91,36 @@ pub(crate) async fn handle_call(
 /// Runs a call until its deadline. A call that requires a leader is rejected if there is none.
 async fn dispatch_with_limits(
     ctx: &ServerContext,
-    call: &Call,
+    call: &Call<'_>,
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     if call.needs_leader && ctx.replica()?.raft().state().leader_id.is_none() {
         return Err(Status::no_leader());
     }
-    // Changes of membership and leadership are uninterrupted.
+    // Changes of membership and leadership must not stop halfway.
     let is_limited =
-        !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader");
+        || !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader");
     let deadline = async {
-        match call.timeout.filter(|_| is_limited) {
+        match call.timeout.filter(|_| is_limited()) {
             Some(Duration::ZERO) => {}
             Some(timeout) => sleep(timeout).await,
             None => pending().await,
         }
     };
+    // Pinned here, because `select!` would copy it.
+    let handler = pin!(dispatch(ctx, call.method, requests, responses));
     tokio::select! {
         biased;
         () = deadline => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
         // Boxed, to keep unary calls small.
-        error = async { Box::pin(stream_interrupted(ctx, call)).await }, if is_streaming(&call.method) => Err(error),
-        ended = dispatch(ctx, &call.method, requests, responses) => ended,
+        error = async { Box::pin(stream_interrupted(ctx, call)).await }, if is_streaming(call.method) => Err(error),
+        result = handler => result,
     }
 }
 
 /// Completes when the caller of a stream should move to another server.
-async fn stream_interrupted(ctx: &ServerContext, call: &Call) -> Status {
+async fn stream_interrupted(ctx: &ServerContext, call: &Call<'_>) -> Status {
     let leader_loss = async {
         match ctx.replica() {
             Ok(replica) if call.needs_leader => leader_lost(replica).await,
