@@ -19,8 +19,10 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The target duration of a batch, which is also the most work that is lost if the command is killed.
+/// The target duration of a batch. If the command is killed, the current batch is lost.
 const BATCH_DURATION: Duration = Duration::from_secs(2);
+/// Slow scenarios exceed the target: a smaller batch would leave jobs idle, and every batch runs its first seed twice.
+const MIN_SEEDS_PER_JOB: u64 = 8;
 /// The number of seeds in a scenario's first batch.
 const INITIAL_BATCH_SIZE: u64 = 16;
 /// The maximum growth factor from one batch to the next.
@@ -81,9 +83,10 @@ struct BatchSize {
 
 impl BatchSize {
     /// Adjusts the size based on how long the last batch took.
-    fn adapt(&mut self, elapsed: Duration) {
+    fn adapt(&mut self, elapsed: Duration, jobs: usize) {
         let ideal_size = self.seeds as f64 * BATCH_DURATION.as_secs_f64() / elapsed.as_secs_f64().max(1e-3);
-        self.seeds = (ideal_size as u64).clamp(1, self.seeds.saturating_mul(MAX_GROWTH));
+        let min_size = MIN_SEEDS_PER_JOB.saturating_mul(jobs as u64);
+        self.seeds = (ideal_size as u64).max(min_size).min(self.seeds.saturating_mul(MAX_GROWTH));
         if self.single_seed_batches > 0 {
             self.single_seed_batches -= 1;
             self.seeds = 1;
@@ -210,7 +213,7 @@ impl Session {
                 }
             };
             self.progress.record(batch)?;
-            size.adapt(start.elapsed());
+            size.adapt(start.elapsed(), self.jobs);
         }
         Ok(())
     }

@@ -25,6 +25,7 @@ fn main() -> ExitCode {
     match std::env::var("RAFTLAB_SUITE").as_deref() {
         #[cfg(unix)]
         Ok("slow") => return scenario::main(&watch::slow_scenarios(), Vec::new()),
+        Ok("slow-first-seed") => return scenario::main(&[suite::slow_first_seed()], Vec::new()),
         Ok(_) => return scenario::main(&suite::scenarios(), Vec::new()),
         Err(_) => {}
     }
@@ -34,7 +35,7 @@ fn main() -> ExitCode {
     scenario::main(&[], tests.map(test_list::extra_test).collect())
 }
 
-/// Runs a `cargo labs` command  on the generated suite.
+/// Runs a `cargo labs` command on the generated suite.
 fn labs(arguments: &[&str]) -> (Option<i32>, String, String) {
     output_of(&mut command(arguments))
 }

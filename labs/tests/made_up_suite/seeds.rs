@@ -1,7 +1,7 @@
 //! Tests of `soak` and `stress`: the failures that they find, the saved progress, and the reports.
 
-use crate::{command, directory, labs, path_text, suite};
-use labs::many_seeds::{Identity, Progress, soak, stress};
+use crate::{command, directory, labs, output_of, path_text, suite};
+use labs::many_seeds::{Batch, Identity, Progress, soak, stress};
 use serde::de::DeserializeOwned;
 use std::fs;
 use std::path::Path;
@@ -13,6 +13,7 @@ tests![
     failures_are_grouped_and_shrunk,
     a_killed_command_can_be_resumed,
     the_number_of_seeds_can_change,
+    slow_scenarios_keep_all_jobs_busy,
     soak_prints_its_report,
     stress_prints_its_report,
     a_crash_is_reported_with_its_seed,
@@ -68,6 +69,21 @@ fn a_bug_in_one_of_a_thousand_seeds_is_found() {
     assert_eq!(rules, catalogue, "rules that were never triggered are missing");
     let traces = fs::read_dir(folder.path().join("traces")).expect("traces").count();
     assert_eq!(traces, 1, "not exactly the first failing run has a trace");
+}
+
+fn slow_scenarios_keep_all_jobs_busy() {
+    for (arguments, expected) in
+        [(["soak", "--jobs=2", "--seeds=32"], [16, 16]), (["stress", "--jobs=4", "--seeds=48"], [16, 32])]
+    {
+        let folder = directory();
+        let mut command = command(&arguments);
+        command.args(["lab2a", "--dir", path_text(folder.path())]).env("RAFTLAB_SUITE", "slow-first-seed");
+        let (code, _, stderr) = output_of(&mut command);
+        assert_eq!(code, Some(0), "{stderr}");
+        let progress = fs::read_to_string(folder.path().join("progress.jsonl")).expect("progress is saved");
+        let batches = progress.lines().filter_map(|line| serde_json::from_str::<Batch>(line).ok());
+        assert_eq!(batches.map(|batch| batch.to - batch.from).collect::<Vec<_>>(), expected);
+    }
 }
 
 fn failures_are_grouped_and_shrunk() {

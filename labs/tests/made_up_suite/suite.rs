@@ -24,6 +24,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
+/// Returns a scenario whose first batch takes longer than `soak` and `stress` aim for.
+pub(crate) fn slow_first_seed() -> Scenario {
+    scenario("lab2a_01_slow", true, |seed| {
+        if seed == 0 {
+            std::thread::sleep(std::time::Duration::from_millis(1_500));
+        }
+        run_election("steady", seed, 1)
+    })
+}
+
 /// Returns whether this seed triggers the bug in `one_in_a_thousand`.
 pub(crate) fn has_bug(seed: u64) -> bool {
     xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()) % 1_000 == 2
