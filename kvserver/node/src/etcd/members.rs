@@ -65,7 +65,7 @@ impl ServerContext {
         Ok(MembersResponse { header: self.header(0), members })
     }
 
-    /// Returns the members after a change. A server that has removed itself cannot confirm that they are current.
+    /// Returns the members after a change, or none if this server cannot confirm that they are current.
     async fn members_after_change(&self) -> MembersResponse {
         let response = self.list_members(&MemberListRequest { linearizable: true }).await;
         response.unwrap_or_else(|_| MembersResponse { header: self.header(0), members: Vec::new() })
@@ -133,6 +133,13 @@ impl ServerContext {
         if running.iter().all(|member| member.server != server) && !announcements.added.contains_key(&server)
         {
             return Err(not_found());
+        }
+        if server == self.me {
+            // Listed first, because a removed server no longer receives the log, and would wait for it in vain.
+            let mut response = self.list_members(&MemberListRequest { linearizable: false }).await?;
+            response.members.retain(|member| member.ID != request.ID);
+            self.session.clone().leave(context(), server).await?;
+            return Ok(response);
         }
         self.session.clone().leave(context(), server).await?;
         Ok(self.members_after_change().await)

@@ -355,14 +355,19 @@ impl<M: Machine> Replica<M> {
         }
     }
 
+    /// Returns how far this server has got in the log. The machine never sees Raft's own entries, but a read must wait
+    /// for them too: a membership change decides whose certificates are valid.
+    fn executed_index(&self) -> Index {
+        self.state.borrow().log.applied.0.max(self.raft().state().commit_index)
+    }
+
     async fn wait_until_executed(&self, index: Index) {
         loop {
             let executed = self.executed();
-            // A snapshot may end with one of Raft's internal entries. All that other servers learn about such an entry
-            // is that it is committed.
-            if self.state.borrow().log.applied.0.max(self.raft().state().commit_index) >= index {
+            if self.executed_index() >= index {
                 return;
             }
+            // Raft's own entries wake no task.
             select(pin!(executed), self.host.sleep_until(self.host.now() + RETRY_DELAY)).await;
         }
     }
@@ -391,7 +396,7 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
 
     async fn read_in_term(self, context: Context, term: Term) -> Result<Index, NotAccepted> {
         match incoming().and_then(|incoming| incoming.from.server()) {
-            Some(follower) if self.is_confirmed_by(follower, term) => Ok(self.state.borrow().log.applied.0),
+            Some(follower) if self.is_confirmed_by(follower, term) => Ok(self.executed_index()),
             _ => self.read(context).await,
         }
     }
@@ -399,7 +404,7 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
     async fn read(self, _: Context) -> Result<Index, NotAccepted> {
         let timeout = self.host.sleep_until(self.host.now() + RESPONSE_TIMEOUT);
         match select(pin!(self.confirm()), timeout).await {
-            Either::Left((confirmed, _)) => confirmed.map(|()| self.state.borrow().log.applied.0),
+            Either::Left((confirmed, _)) => confirmed.map(|()| self.executed_index()),
             // The caller has stopped waiting.
             Either::Right(_) => Err(NotAccepted::Unknown),
         }

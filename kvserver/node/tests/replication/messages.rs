@@ -7,7 +7,7 @@ use kv_node::replication::{Entry, Replica, RequestError, SERVICE};
 use kv_store::Command;
 use labrpc::encode;
 use labrpc_sim::Link;
-use raft::core::Server;
+use raft::core::{Membership, Server};
 use std::time::Duration;
 
 /// Runs a test with a new cluster, and with its servers, starting with the leader.
@@ -53,6 +53,26 @@ fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
             assert_eq!(sent_count(cluster, follower, SERVICE), expected);
             // Each follower gets the entries, the commit index, and possibly a heartbeat.
             assert!(is_old || sent_count(cluster, leader, "raft") - before <= 6);
+        });
+    }
+}
+
+/// With three remaining voters, the follower's request confirms the leader. With four, a round of heartbeats does.
+#[test]
+fn catching_up_includes_membership_changes() {
+    for size in [4, 5] {
+        with_cluster(1, size, async move |cluster, servers| {
+            let sim = &cluster.sim;
+            let leader = replica(cluster, servers[0]);
+            let follower = replica(cluster, servers[1]);
+            assert_eq!(catch_up(cluster, servers[1]).await, Ok(()));
+            sim.isolate(servers[1], servers);
+            let remaining = Membership::of(servers[..servers.len() - 1].iter().copied());
+            let change = leader.raft().change(remaining.clone());
+            sim.on(servers[0].into(), change).await.expect("the leader has a quorum");
+            sim.heal_all(servers);
+            assert_eq!(sim.on(servers[1].into(), follower.catch_up(sim.now() + ms(3_000))).await, Ok(()));
+            assert_eq!(follower.raft().members(), remaining, "{size} servers");
         });
     }
 }

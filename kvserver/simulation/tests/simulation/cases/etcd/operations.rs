@@ -8,9 +8,12 @@ use kv_store::Keys;
 use kv_testing::etcd::CallError;
 use scenario::Scenario;
 use serde_json::{Value, json as value};
+use std::time::Duration;
+use tokio::time::timeout;
 
 pub(super) const CASES: &[Scenario] = &[
     case!(1, added_members_count_only_once_they_run_and_learners_only_once_promoted),
+    case!(3, a_server_that_removes_itself_responds_at_once),
     case!(2, a_server_without_a_leader_is_alive_but_not_ready),
     case!(1, a_snapshot_and_a_watch_have_both_changes_of_a_key_in_one_revision),
 ];
@@ -77,6 +80,23 @@ async fn added_members_count_only_once_they_run_and_learners_only_once_promoted(
     assert_eq!(added["member"]["ID"], "4");
     member(servers, 2, "remove", &value!({"ID": 4})).await.expect("the member exists");
     assert_eq!(members(servers, 1).await, "1 voter, 2 voter");
+}
+
+async fn a_server_that_removes_itself_responds_at_once(servers: &Servers) {
+    servers.start().await;
+    let mut remaining = vec![1, 2, 3];
+    let leader = servers.wait_for_status(|_| true).await.server.0;
+    for server in [leader % 3 + 1, leader] {
+        servers.wait_for_members(&remaining).await;
+        remaining.retain(|id| *id != server);
+        let request = value!({"ID": server});
+        let response = timeout(Duration::from_secs(1), member(servers, server, "remove", &request)).await;
+        let response = response.expect("it responds in time").expect("the member exists");
+        let members = response["members"].as_array().expect("the response lists the members");
+        let ids: Vec<_> = members.iter().map(|member| member["ID"].clone()).collect();
+        assert_eq!(ids, remaining.iter().map(u8::to_string).collect::<Vec<_>>());
+        servers.stop(server).await;
+    }
 }
 
 async fn a_server_without_a_leader_is_alive_but_not_ready(servers: &Servers) {
