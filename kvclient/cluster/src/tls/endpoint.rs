@@ -10,7 +10,7 @@ use portable_tokio::time::Instant;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, NamedGroup, ServerConfig};
+use rustls::{ClientConfig, ServerConfig};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -299,10 +299,7 @@ fn checksums(files: &Files) -> [Option<u32>; 3] {
 
 #[allow(deprecated, reason = "ring supports the default TLS versions")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    let mut provider = rustls::crypto::ring::default_provider();
-    // Clients start with the first group. By default that is P-384, for which ring has no fast code.
-    provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
-    Arc::new(provider)
+    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 fn read<T>(

@@ -68,22 +68,6 @@ async fn certificates_must_match_authority_and_server() {
     );
 }
 
-#[tokio::test]
-async fn clients_and_servers_use_the_fast_key_exchange() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    make(folder.path(), &[holder("s1", true), holder("kv", false)], 2026)
-        .expect("the certificates are created");
-    let server = load_tls(folder.path(), "s1");
-    for name in ["s1", "kv"] {
-        let client = load_tls(folder.path(), name);
-        let (first, second) = duplex(1 << 16);
-        let (stream, _) = tokio::try_join!(client.connect(first, ANY_SERVER), server.accept(second))
-            .expect("the handshake succeeds");
-        let group = stream.get_ref().1.negotiated_key_exchange_group();
-        assert_eq!(group.map(|group| group.name()), Some(rustls::NamedGroup::X25519), "{name}");
-    }
-}
-
 #[test]
 fn unusable_certificates_are_rejected_at_startup() {
     let folder = tempfile::tempdir().expect("a temporary directory");
