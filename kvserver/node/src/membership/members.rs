@@ -17,13 +17,14 @@ use crate::storage::cluster_files::format_servers;
 use futures::future::join_all;
 use kv_cluster::protocol::{Disk, NodeError};
 use kv_cluster::tolerance::ClusterHealth;
-use labrpc::context;
+use labrpc::{context, system};
 use raft::Raft;
 use raft::core::{ChangeError, Membership, Role, Server, Term};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
+use tarpc::client::RpcError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -208,21 +209,26 @@ impl Members {
             return Err(NodeError::Invalid(format!("the address of {server} is unknown; specify it")));
         };
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        address_book.restrict_address(server, Some(new_address.clone()));
+        let mut reason = "timed out".to_owned();
         let result = loop {
             let request = async {
+                // The calls below may use connections that are already open, and then say nothing about the address.
+                let result = system::connect(&new_address).await.map(drop);
+                result.map_err(|error| QueryError::Rpc(RpcError::Send(error.into())))?;
+                address_book.restrict_address(server, Some(new_address.clone()));
                 let peer_gossip = new_peer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
                 let peer_gossip = peer_gossip.map_err(QueryError::Rpc)?;
                 new_peer.cluster_info().await.map(|(_, service)| (peer_gossip, service))
             };
-            let error = match timeout_at(deadline, request).await.ok() {
+            match timeout_at(deadline, request).await.ok() {
                 Some(Ok(result)) => break Ok(result),
-                Some(Err(error)) => error.to_string(),
-                None => "timed out".to_owned(),
-            };
+                Some(Err(error)) => reason = error.to_string(),
+                // An earlier attempt's error says more.
+                None => {}
+            }
             if Instant::now() >= deadline {
                 break Err(NodeError::Invalid(format!(
-                    "{server} is not responding at {new_address} ({error}); start it with `--cluster-join` first"
+                    "{server} is not responding at {new_address} ({reason}); start it with `--cluster-join` first"
                 )));
             }
             sleep(deadline.duration_since(Instant::now()).min(Duration::from_millis(100))).await;

@@ -19,6 +19,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(3, a_server_is_removed_only_if_a_majority_keeps_working),
     case!(3, only_one_server_at_a_time_is_permitted_to_stop),
     case!(3, a_wrong_address_of_a_new_server_is_discarded),
+    case!(3, an_open_connection_does_not_confirm_a_wrong_address),
     case!(3, a_leader_with_a_full_disk_transfers_leadership),
     case!(3, several_servers_can_join_at_the_same_time),
     case!(3, a_new_server_joins_after_losing_power_at_each_of_its_writes),
@@ -167,6 +168,27 @@ async fn a_wrong_address_of_a_new_server_is_discarded(servers: &Servers) {
         let status = servers.status(server).await;
         assert_eq!(status.members[3].address, servers.address(4), "s{server}");
     }
+}
+
+async fn an_open_connection_does_not_confirm_a_wrong_address(servers: &Servers) {
+    servers.start().await;
+    servers.add(4, |_| {}).await;
+    servers.wait_for_members(&[1, 2, 3, 4]).await;
+    let leader = servers.wait_for_status(|_| true).await.server.0;
+    let node = servers.node(leader);
+    for address in ["host4:8001", "misspelt:7001"] {
+        node.leave(context(), Server(4)).await.expect("the leader is running").expect("s4 is a member");
+        let result = node.join(context(), Server(4), Some(address.to_owned()), None).await;
+        assert!(
+            matches!(&result, Ok(Err(NodeError::Invalid(error))) if error.contains(address)),
+            "{result:?}"
+        );
+        let result = node.join(context(), Server(4), None, None).await;
+        result.expect("the leader is running").expect("it has kept the right address");
+    }
+    servers.reboot(4, |_| {}).await;
+    servers.put("k").await;
+    servers.wait_for_key(4, "k").await;
 }
 
 async fn a_leader_with_a_full_disk_transfers_leadership(servers: &Servers) {
