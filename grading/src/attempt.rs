@@ -89,6 +89,24 @@ pub fn run(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliE
     run_matching(suites, seeds, limits, |_| true)
 }
 
+/// Like [`run`]. If everything passes, repeats the first seed of the fast scenarios without the hooks in the C library,
+/// which macOS and Windows lack.
+pub fn run_with_and_without_hooks(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliError> {
+    const NO_HOOKS: &str = "RAFTLAB_UNPROTECTED";
+    let with_hooks = run(suites, seeds, limits)?;
+    if !with_hooks.findings.is_empty() {
+        return Ok(with_hooks);
+    }
+    let suites: Vec<Suite> = suites.iter().map(|suite| suite.with_variable(NO_HOOKS, "1")).collect();
+    let mut attempt = run_matching(&suites, 1, limits, |scenario| !is_slow(scenario))?;
+    attempt.runs += with_hooks.runs;
+    for finding in &mut attempt.findings {
+        let report = finding.report.as_deref().unwrap_or(finding.message());
+        finding.report = Some(format!("This fails only with {NO_HOOKS}=1, as on macOS and Windows.\n\n{report}"));
+    }
+    Ok(attempt)
+}
+
 fn run_matching(
     suites: &[Suite],
     seeds: u64,

@@ -35,7 +35,7 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
-        let run = |suites: &[Suite]| attempt::run(suites, seeds, limits);
+        let run = |suites: &[Suite]| attempt::run_with_and_without_hooks(suites, seeds, limits);
         let built = bench.build_change(job, variant.change())?;
         bench::attempt(built, run).map(|trial| result_line(variant, seeds, trial))
     };
