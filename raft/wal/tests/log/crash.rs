@@ -6,9 +6,9 @@ use super::server::TestServer;
 
 /// Runs a server for `steps` steps or until the power fails. Returns whether the power failed.
 fn run(disk: &TestDisk, server: &mut TestServer, steps: usize) -> bool {
-    let done = (0..steps).try_for_each(|_| server.step());
+    let result = (0..steps).try_for_each(|_| server.step());
     let failed = disk.has_crashed();
-    assert!(failed || done.is_ok(), "{done:?}");
+    assert!(failed || result.is_ok(), "{result:?}");
     failed
 }
 
@@ -23,12 +23,12 @@ fn a_crash_at_any_change_loses_no_synced_data() {
         for seed in 0..3 {
             let disk = TestDisk::new(seed);
             disk.state().crash_at = crash_at;
-            let before = TestServer::start(&disk, 1).ok().map(|mut server| {
+            let previous = TestServer::start(&disk, 1).ok().map(|mut server| {
                 run(&disk, &mut server, 150);
                 server
             });
             disk.restart();
-            if let Err(error) = TestServer::start_after(&disk, 2, before.as_ref()) {
+            if let Err(error) = TestServer::start_after(&disk, 2, previous.as_ref()) {
                 panic!("after a crash at change {crash_at} with seed {seed}: {error}");
             }
         }
@@ -67,4 +67,25 @@ fn random_operations_survive_repeated_crashes() {
 #[test]
 fn without_syncs_a_crash_loses_only_the_latest_writes() {
     (0..300).for_each(|seed| run_with_crashes(seed, false));
+}
+
+/// The first crash can leave an incomplete temporary file behind, which the second attempt creates again.
+#[test]
+fn two_crashes_while_opening_leave_a_directory_that_opens() {
+    let used_disk = TestDisk::new(0);
+    TestServer::start(&used_disk, 1).expect("an empty disk opens");
+    for initial_disk in [TestDisk::new(0), used_disk] {
+        for seed in 0..2000 {
+            let disk = initial_disk.copy(seed);
+            for change in [seed % 6, seed / 6 % 6] {
+                disk.state().crash_at = change + 1;
+                disk.state().changes = 0;
+                drop(TestServer::start(&disk, 1));
+                disk.restart();
+            }
+            if let Err(error) = TestServer::start(&disk, 1) {
+                panic!("seed {seed}: {error}");
+            }
+        }
+    }
 }

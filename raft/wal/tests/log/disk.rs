@@ -28,7 +28,7 @@ struct Content {
 #[derive(Clone)]
 enum NameChange {
     Create(String, usize),
-    Rename(String, String),
+    Rename { from: String, to: String, file: usize },
     Remove(String),
 }
 
@@ -106,10 +106,10 @@ impl TestDisk {
     }
 
     /// Flips one bit of a file, in both its durable and its cached contents.
-    pub(crate) fn flip(&self, name: &str, byte: usize, bit: u8) {
+    pub(crate) fn flip(&self, name: &str, offset: usize, bit: u8) {
         let state = &mut *self.state();
         let file = &mut state.files[state.names[name]];
-        file.cached[byte] ^= 1 << bit;
+        file.cached[offset] ^= 1 << bit;
         file.durable = file.cached.clone();
     }
 
@@ -156,9 +156,10 @@ impl NameChange {
             NameChange::Create(name, file) => {
                 names.insert(name, file);
             }
-            // If an earlier change to this name was lost, this change is lost too.
-            NameChange::Rename(from, to) => {
-                if let Some(file) = names.remove(&from) {
+            // A rename moves a file, not whatever has that name: if the file's creation was lost, so is the rename.
+            NameChange::Rename { from, to, file } => {
+                if names.get(&from) == Some(&file) {
+                    names.remove(&from);
                     names.insert(to, file);
                 }
             }
@@ -169,7 +170,7 @@ impl NameChange {
     }
 }
 
-fn power_failed() -> io::Error {
+fn power_failure_error() -> io::Error {
     io::Error::other("the power failed")
 }
 
@@ -183,14 +184,18 @@ impl State {
     /// caller receives an error.
     fn count_change(&mut self) -> io::Result<bool> {
         self.changes += 1;
-        if self.changes > self.crash_at { Err(power_failed()) } else { Ok(self.changes < self.crash_at) }
+        if self.changes > self.crash_at {
+            Err(power_failure_error())
+        } else {
+            Ok(self.changes < self.crash_at)
+        }
     }
 
     fn change_name(&mut self, name_change: NameChange) -> io::Result<()> {
         let completes = self.count_change()?;
         name_change.clone().apply(&mut self.names);
         self.unsynced.push(name_change);
-        if completes { Ok(()) } else { Err(power_failed()) }
+        if completes { Ok(()) } else { Err(power_failure_error()) }
     }
 }
 
@@ -214,8 +219,8 @@ impl Folder for TestDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
-        state.names.get(from).ok_or(io::ErrorKind::NotFound)?;
-        state.change_name(NameChange::Rename(from.to_owned(), to.to_owned()))
+        let file = *state.names.get(from).ok_or(io::ErrorKind::NotFound)?;
+        state.change_name(NameChange::Rename { from: from.to_owned(), to: to.to_owned(), file })
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -227,7 +232,7 @@ impl Folder for TestDisk {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.state();
         if !state.count_change()? {
-            return Err(power_failed());
+            return Err(power_failure_error());
         }
         state.unsynced.clear();
         state.durable_names = state.names.clone();
@@ -290,13 +295,13 @@ impl Blob for TestFile {
         }
         file.cached[start..end].copy_from_slice(bytes);
         file.dirty.extend(start / SECTOR..end.div_ceil(SECTOR));
-        if completes { Ok(()) } else { Err(power_failed()) }
+        if completes { Ok(()) } else { Err(power_failure_error()) }
     }
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.disk.state();
         if !state.count_change()? {
-            return Err(power_failed());
+            return Err(power_failure_error());
         }
         let failed = std::mem::take(&mut state.fail_sync);
         let file = &mut state.files[self.file];
